@@ -151,7 +151,9 @@ public struct ClusterBench: Sendable {
         defer { ticker?.cancel() }
         return await withTaskGroup(of: Caller.self) { group in
             for number in 0..<clients {
-                group.addTask { await self.call(client, number, until: end, schedule, done) }
+                group.addTask(executorPreference: FlotillaClient.executor()) {
+                    await self.call(client, number, until: end, schedule, done)
+                }
             }
             var callers: [Caller] = []
             for await caller in group { callers.append(caller) }

@@ -47,6 +47,13 @@ public final class FlotillaClient: Sendable {
                 seed: .random(in: .min ... .max)))
     }
 
+    /// One of the threads that carry connections. Tasks that prefer it (`Task(executorPreference:)`) ask and are answered without a
+    /// change of threads, and what they ask together leaves together. For tasks that do little between operations, and never block.
+    public static func executor() -> any TaskExecutor { EventLoops.next() }
+
+    /// For a program of this package, before it connects or listens.
+    package static func prepareProcess() { EventLoops.prepare() }
+
     /// The streams would go on by themselves.
     deinit { close() }
 

@@ -76,6 +76,12 @@ public struct WriteBatch: Sendable {
         }
     }
 
+    /// Makes room for so many operations, and bytes of their keys and values, in all.
+    public mutating func reserve(operations count: Int, bytes byteCount: Int) {
+        operations.reserveCapacity(count)
+        bytes.reserveCapacity(byteCount)
+    }
+
     public mutating func removeAll(keepingCapacity: Bool = true) {
         operations.removeAll(keepingCapacity: keepingCapacity)
         bytes.removeAll(keepingCapacity: keepingCapacity)

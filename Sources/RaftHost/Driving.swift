@@ -10,11 +10,11 @@ struct Driving: Sendable {
     private var proposals = Gathering<ReplicaInput>()
     private var reads = Gathering<ReplicaInput>()
     let tickInterval: Milliseconds
-    /// Ticks that a quiet group leaves out at most, and one.
-    private static let restMax: Milliseconds = 5
+    /// So long a quiet group goes without a tick at most.
+    private var restMax: Milliseconds { 20 * tickInterval }
     var nextTick: Milliseconds
-    /// Anything since the last tick.
-    private var hasHeard = false
+    /// The log's end and the read round at the last tick.
+    private var seen: (index: LogIndex, round: UInt64) = (0, 0)
     /// Of the engine, at the last tick.
     private var workDone: UInt64 = 0
     private var role: RaftCore.Role
@@ -41,8 +41,6 @@ struct Driving: Sendable {
 
     /// Whether the input has others before it for which it may wait.
     mutating func gather(_ input: ReplicaInput) -> Bool {
-        if case .tick = input { return false }
-        hasHeard = true
         switch input {
         case .propose(_, _, isUrgent: false): proposals.add(input)
         case .read(_, isUrgent: false): reads.add(input)
@@ -67,12 +65,18 @@ struct Driving: Sendable {
         workDone = work
         driver.tick(now: now)
         nextTick = now + tickInterval
-        // Where nothing comes a tick has nothing to do before an election is due. A leader, also one that will
-        // be, may be asked something in the next moment that then has to wait for a tick.
-        if !hasHeard, driver.core.role == .follower {
-            nextTick = max(nextTick, min(driver.core.electionDeadline, now + Self.restMax * tickInterval))
+        let state = (driver.core.lastPosition.index, driver.core.readRound)
+        if state == seen, let rest = driver.restsUntil {
+            nextTick = max(nextTick, min(rest, now + restMax))
         }
-        hasHeard = false
+        seen = state
+    }
+
+    /// True: ticks were being left out, and the next one has been brought forward.
+    mutating func endsRest(now: Milliseconds) -> Bool {
+        guard nextTick > now + tickInterval, (driver.restsUntil ?? 0) < nextTick else { return false }
+        nextTick = now + tickInterval
+        return true
     }
 
     /// What has changed since this was last asked.

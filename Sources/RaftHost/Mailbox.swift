@@ -11,24 +11,17 @@ final class Mailbox<Element: Sendable>: @unchecked Sendable {
 
     /// False once closed: nobody will take it.
     @discardableResult
-    func post(_ element: Element) -> Bool {
-        monitor.withLock {
-            guard !isClosed else { return false }
-            elements.append(element)
-            if isWaiting { monitor.wakeOne() }
-            return true
-        }
-    }
+    func post(_ element: Element) -> Bool { post(CollectionOfOne(element)) }
 
     @discardableResult
-    func post(_ more: [Element]) -> Bool {
-        guard !more.isEmpty else { return true }
-        return monitor.withLock {
-            guard !isClosed else { return false }
-            elements.append(contentsOf: more)
-            if isWaiting { monitor.wakeOne() }
-            return true
+    func post(_ more: some Collection<Element>) -> Bool {
+        let (isTaken, wakes) = monitor.withLock {
+            if !isClosed { elements.append(contentsOf: more) }
+            return (!isClosed, isWaiting)
         }
+        // Without the lock: who is woken would wait for that next.
+        if wakes { monitor.wakeOne() }
+        return isTaken
     }
 
     /// Wakes the taker for good: `take` returns what is left, then false.

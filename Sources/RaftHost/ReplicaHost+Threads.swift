@@ -48,6 +48,7 @@ extension ReplicaHost {
             switch inbox.wait(until: max(nextTick, HostClock.monotonic() + 1)) {
             case .turn: takeTurn(roundsMax: .max)
             case .time: post(.tick)
+            case .roused: break
             case .closed: return
             }
         }
@@ -77,9 +78,15 @@ extension ReplicaHost {
         repeat {
             carryOut(driving.driver.effects(now: now), driving.driver.core)
         } while driving.driver.hasMoreToWrite
+        if driving.endsRest(now: now) { inbox.rouse() }
         // Before anyone hears of what is new in it.
         publish(driving.driver, condition: nil, sent: 0, looksAround: isTick)
-        for event in driving.news() { tell { [self] in observe(event) } }
+        for event in driving.news() {
+            tell { [self] in
+                observe(event)
+                if case .roleChanged(.follower, _, _) = event { reading.forget() }
+            }
+        }
     }
 
     /// Whoever has the turn may be an event loop: what takes long, or may, is said by a thread of its own.
@@ -131,10 +138,15 @@ extension ReplicaHost {
             let ready = waiters.withLock { table in
                 effects.readyReads.compactMap { table.take($0) }
             }
-            let reads = ready.flatMap { waiter -> [@Sendable (ReadResult) -> Void] in
-                if case .reads(let all) = waiter { all } else { [] }
+            var reads: [ClientRead] = []
+            for waiter in ready {
+                switch waiter {
+                case .reads(let more): reads += more
+                case .read(let done): reading.answerFromEngine(done)
+                case .proposal: break
+                }
             }
-            if !readers.post(reads) { for read in reads { read(.busy) } }
+            if !reads.isEmpty { configuration.clientLoop { [reading, reads] in reading.answer(reads) } }
         }
         if !effects.failedReads.isEmpty || !effects.unknownProposals.isEmpty {
             let (reads, proposals) = waiters.withLock { table in
@@ -215,22 +227,18 @@ extension ReplicaHost {
         let (batch, outcomes) = try writing.withLock { _ throws(EngineError) in try execute(requests, &storage) }
         let time = HostClock.monotonic() - start
         let completed = outcomes.map { ReplicaInput.completed($0.completion) }
-        var done: [(@Sendable (ProposalResult<Machine.Reply>) -> Void, LogPosition, Machine.Reply)] = []
-        var abandoned: [Waiter] = []
-        waiters.withLock { table in
-            for outcome in outcomes {
-                for answer in outcome.replies {
-                    if case .proposal(let reply, _)? = table.take(answer.token) {
-                        done.append((reply, answer.position, answer.reply))
-                    }
-                }
-                abandoned += outcome.abandoned.compactMap { table.take($0) }
-            }
+        var late = 0
+        for outcome in outcomes {
+            late += outcome.abandoned.count + outcome.replies.count { !WaiterTable.isEarly($0.token) }
         }
-        let isLong = done.count + abandoned.count > Self.quickAnswersMax
+        let isLong = late > Self.quickAnswersMax
         if isLong { leave(completed) }
-        for waiter in abandoned { waiter.fail(.unknown) }
-        for (reply, position, result) in done { reply(.applied(position, result)) }
+        if late > 0 {
+            for outcome in outcomes {
+                for token in outcome.abandoned { waiters.withLock { $0.take(token) }?.fail(.unknown) }
+            }
+            answer(outcomes, early: false)
+        }
         // One round only: nobody else can write what comes of it.
         if !isLong, case .turn = inbox.post(completed) { takeTurn(roundsMax: 1) }
         if !batch.unmapped.isEmpty { chores.post(.drop(batch.unmapped)) }
@@ -246,6 +254,7 @@ extension ReplicaHost {
         var batch = StorageBatch(view: view) { [self] () throws(EngineError) in
             try whenThereIsRoom { () throws(EngineError) in try families.take() }
         }
+        batch.reserve(for: requests)
         batch.writeOut = { [self] (full) throws(EngineError) in
             try writeWhenThereIsRoom(full)
             writtenOut.add(1, ordering: .relaxed)
@@ -258,30 +267,33 @@ extension ReplicaHost {
         for request in requests { outcomes.append(try storage.execute(request, in: &batch)) }
         batch.writeOut = nil
         view.close()
-        answerEarly(outcomes)
+        // Whoever hears that something is done needs to know that a majority has it. That it was written here matters to who reads
+        // here, and reads wait for that.
+        if outcomes.contains(where: { !$0.replies.isEmpty }) {
+            configuration.clientLoop { [self, outcomes] in answer(outcomes, early: true) }
+        }
         try writeWhenThereIsRoom(batch)
         return (batch, outcomes)
     }
 
-    /// Whoever hears that something is done needs to know that a majority has it. That it was written here matters to who reads
-    /// here, and reads wait for that.
-    private func answerEarly(_ outcomes: [GroupStorage<Machine>.Outcome]) {
-        guard outcomes.reduce(0, { $0 + $1.replies.count }) <= Self.quickAnswersMax else { return }
-        var done: [(@Sendable (ProposalResult<Machine.Reply>) -> Void, LogPosition, Machine.Reply)] = []
-        waiters.withLock { table in
-            for answer in outcomes.lazy.flatMap(\.replies) {
-                guard case .proposal(let reply, isEarly: true)? = table.waiting[answer.token] else { continue }
-                _ = table.take(answer.token)
-                done.append((reply, answer.position, answer.reply))
+    private func answer(_ outcomes: [GroupStorage<Machine>.Outcome], early: Bool) {
+        for outcome in outcomes {
+            for answer in outcome.replies where WaiterTable.isEarly(answer.token) == early {
+                let token = answer.token
+                guard case .proposal(let together, let place, _)? = waiters.withLock({ $0.take(token) }) else {
+                    continue
+                }
+                // This host has made them.
+                unsafeDowncast(together, to: Proposals<Machine.Reply>.self).all[place]
+                    .done(.applied(answer.position, answer.reply))
             }
         }
-        for (reply, position, result) in done { reply(.applied(position, result)) }
     }
 
     private func writeWhenThereIsRoom(_ batch: StorageBatch) throws(EngineError) {
         try whenThereIsRoom { () throws(EngineError) in
             let start = HostClock.nanoseconds()
-            try engine.write(batch.batch, durability: batch.durability)
+            try reading.write(batch.batch, durability: batch.durability)
             if batch.durability != .buffered {
                 observe(.synced(nanoseconds: HostClock.nanoseconds() - start))
             }
@@ -312,23 +324,6 @@ extension ReplicaHost {
                 published.withLock { $0.condition = error }
                 wasFull = true
                 usleep(200_000)
-            }
-        }
-    }
-
-    // MARK: - Reader
-
-    func runReader() {
-        var batch: [@Sendable (ReadResult) -> Void] = []
-        while readers.take(into: &batch) {
-            guard !batch.isEmpty else { continue }
-            do throws(EngineError) {
-                let snapshot = try engine.snapshot()
-                let view: any ReadSnapshot = batch.count > 1 ? SharedView(snapshot, layout) : snapshot
-                for read in batch { read(.ready(view)) }
-                snapshot.close()
-            } catch {
-                for read in batch { read(.failed(error)) }
             }
         }
     }

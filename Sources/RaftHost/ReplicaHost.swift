@@ -97,8 +97,8 @@ public struct ReplicaStatus: Sendable {
 ///
 /// Whoever brings an input takes it to the driver, unless somebody is at it already, who then does it (`TurnQueue`): nothing
 /// waits for a thread to wake. The driver never touches the disk, so nothing that a disk does can hold back a heartbeat. The
-/// writer drains its queue whole: one batch and one fsync for everything that has queued. Reads run on a
-/// thread of their own, one engine snapshot for each round of them.
+/// writer drains its queue whole: one batch and one fsync for everything that has queued. Reads that may
+/// touch the disk run on a thread of their own (`ReadDesk`).
 public final class ReplicaHost<Machine: StateMachine>: Sendable {
     public struct Configuration: Sendable {
         public var driver = ReplicaDriver.Configuration()
@@ -110,6 +110,11 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         public var staging: StagingArea
         /// Families made ahead of need, to begin with (`FamilyTable.stock`). On RocksDB each costs the processor 4 ms.
         public var spareFamilies = 4
+        /// Bytes of rows that a leader keeps for its clients' reads.
+        public var rowCacheBytes = 40 << 20
+        /// Runs what is done for clients (`submit`), a batch in each job, one job after the other. An event loop that has their
+        /// connections is woken once for all of them, and takes in what else has come before it goes to the driver. Jobs never wait.
+        public var clientLoop: @Sendable (_ job: @escaping @Sendable () -> Void) -> Void = { $0() }
 
         public init(staging: StagingArea) { self.staging = staging }
     }
@@ -119,16 +124,6 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         case drop([FamilyID])
         case reclaim
         case stock
-    }
-
-    enum Waiter: Sendable {
-        /// - Parameter isEarly: it is answered before this replica has written what came of it: a majority has it.
-        case proposal(@Sendable (ProposalResult<Machine.Reply>) -> Void, isEarly: Bool = false)
-        /// They came together, and are answered one behind the other.
-        case reads([@Sendable (ReadResult) -> Void])
-
-        /// Requests that it stands for.
-        var count: Int { if case .reads(let all) = self { all.count } else { 1 } }
     }
 
     let configuration: Configuration
@@ -147,7 +142,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     let writtenOut = Atomic<UInt64>(0)
     /// The writer tries again and again for want of room.
     let isOutOfRoom = Atomic<Bool>(false)
-    let readers = Mailbox<@Sendable (ReadResult) -> Void>()
+    let reading: ReadDesk
     let chores = Mailbox<Chore>()
     let tidings = Mailbox<@Sendable () -> Void>()
     let waiters = Mutex<WaiterTable>(WaiterTable())
@@ -165,32 +160,6 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     private let damageNoticedAt = Mutex<Milliseconds?>(nil)
     private static var damageRest: Milliseconds { 10_000 }
 
-    struct WaiterTable {
-        private var next: UInt64 = 1
-        private(set) var waiting: [UInt64: Waiter] = [:]
-        /// Requests, of which some may wait together.
-        private(set) var count = 0
-        var isStopped = false
-
-        mutating func add(_ waiter: Waiter) -> UInt64 {
-            defer { next += 1 }
-            waiting[next] = waiter
-            count += waiter.count
-            return next
-        }
-
-        mutating func take(_ token: UInt64) -> Waiter? {
-            guard let waiter = waiting.removeValue(forKey: token) else { return nil }
-            count -= waiter.count
-            return waiter
-        }
-
-        mutating func takeAll() -> [Waiter] {
-            defer { (waiting, count) = ([:], 0) }
-            return Array(waiting.values)
-        }
-    }
-
     /// Opens the group and starts its threads. The engine's other users keep to reading. `families` has been swept
     /// (`FamilyTable.sweepUnmapped`).
     public init(
@@ -204,6 +173,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         self.layout = layout
         self.transport = transport
         self.observe = observe
+        reading = ReadDesk(engine, layout, cacheBytes: configuration.rowCacheBytes, seed: seed)
         let snapshot = try engine.snapshot()
         let opened = try GroupStorage.open(layout, machine: machine, in: snapshot)
         snapshot.close()
@@ -220,7 +190,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
             try threads.withLock { threads throws(EngineError) in
                 threads.append(try HostThread(name: "raft") { [self] in keepTime() })
                 threads.append(try HostThread(name: "writer") { [self] in runWriter(storage) })
-                threads.append(try HostThread(name: "reader") { [self] in runReader() })
+                threads.append(try HostThread(name: "reader") { [self] in reading.run() })
                 threads.append(try HostThread(name: "chores") { [self] in runChores() })
                 threads.append(try HostThread(name: "herald") { [self] in runHerald() })
             }
@@ -244,41 +214,43 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         _ payload: [UInt8], isUrgent: Bool = false,
         _ done: @escaping @Sendable (ProposalResult<Machine.Reply>) -> Void
     ) {
-        guard let token = register(.proposal(done), isUrgent: isUrgent) else { return done(.busy) }
+        let waiter = Waiter.proposal(Proposals([Proposal(payload, done)]), place: 0, isEarly: false)
+        guard let token = register(waiter, isUrgent: isUrgent) else { return done(.busy) }
         post(.propose(payload, token: token, isUrgent: isUrgent))
     }
 
     /// Asks for a linearizable read. `done` is called as that of `propose`.
     public func read(isUrgent: Bool = false, _ done: @escaping @Sendable (ReadResult) -> Void) {
-        guard let token = register(.reads([done]), isUrgent: isUrgent) else { return done(.busy) }
+        guard let token = register(.read(done), isUrgent: isUrgent) else { return done(.busy) }
         post(.read(token: token, isUrgent: isUrgent))
     }
 
     /// Many proposals and reads that came together. The proposals are answered once a majority has them, which may be before
     /// this replica has written what they do: only a linearizable read shows it for certain. Who is answered then must not ask for
     /// anything that is staged here: the writer waits for the answer's end. The reads are answered in their order, one behind the
-    /// other on one thread.
-    public func submit(
-        proposals: [([UInt8], @Sendable (ProposalResult<Machine.Reply>) -> Void)],
-        reads: [@Sendable (ReadResult) -> Void]
-    ) {
+    /// other.
+    public func submit(proposals: [Proposal<Machine.Reply>], reads: [ClientRead]) {
         var inputs: [ReplicaInput] = []
         inputs.reserveCapacity(proposals.count + 1)
         let isFull = waiters.withLock { table -> Bool in
             guard !table.isStopped,
                 table.count + proposals.count + reads.count <= configuration.pendingRequestsMax
             else { return true }
-            for (payload, done) in proposals {
-                inputs.append(.propose(payload, token: table.add(.proposal(done, isEarly: true)), isUrgent: false))
+            if !proposals.isEmpty {
+                let together = Proposals(proposals)
+                for place in 0..<proposals.count {
+                    let token = table.add(.proposal(together, place: place, isEarly: true))
+                    inputs.append(.propose(proposals[place].payload, token: token, isUrgent: false))
+                }
             }
             if !reads.isEmpty { inputs.append(.read(token: table.add(.reads(reads)), isUrgent: false)) }
             return false
         }
         if isFull {
-            for (_, done) in proposals { done(.busy) }
-            for done in reads { done(.busy) }
-        } else {
-            post(inputs)
+            for proposal in proposals { proposal.done(.busy) }
+            for read in reads { read.refuse() }
+        } else if inbox.leave(inputs) {
+            configuration.clientLoop { [self] in post([]) }
         }
     }
 
@@ -337,7 +309,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         dismissWaiters()
         inbox.close()
         writes.close()
-        readers.close()
+        reading.close()
         chores.close()
         tidings.close()
         for thread in threads.withLock({ $0 }) { thread.join() }
@@ -380,17 +352,6 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
             status.waitsFor = driver.waitsFor
             if let condition { status.condition = condition }
             status.snapshotsSent += sent
-        }
-    }
-}
-
-extension ReplicaHost.Waiter {
-    func fail(_ result: ProposalResult<Machine.Reply>) {
-        switch self {
-        case .proposal(let done, _): done(result)
-        case .reads(let all):
-            let answer: ReadResult = if case .notLeader(let hint) = result { .notLeader(hint: hint) } else { .busy }
-            for done in all { done(answer) }
         }
     }
 }

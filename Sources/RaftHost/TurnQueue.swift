@@ -15,14 +15,16 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
     enum Call {
         case turn
         case time
+        case roused
         case closed
     }
 
     private let monitor = Monitor()
     private var elements: [Element] = []
-    /// Whenever there are elements, somebody has the turn.
+    /// Whenever there are elements, somebody has the turn or will ask for it.
     private var isTaken = false
     private var isPassed = false
+    private var isRoused = false
     private var isClosed = false
 
     func post(_ element: Element) -> Posted {
@@ -36,9 +38,25 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
     func post(_ more: [Element]) -> Posted {
         monitor.withLock {
             guard !isClosed else { return .closed }
-            guard !more.isEmpty else { return .queued }
             elements.append(contentsOf: more)
-            return take()
+            return elements.isEmpty ? .queued : take()
+        }
+    }
+
+    /// Adds them without taking the turn. True: nobody else will come for them, so the caller posts soon, if only nothing.
+    func leave(_ more: [Element]) -> Bool {
+        monitor.withLock {
+            guard !isClosed, !more.isEmpty else { return false }
+            defer { elements.append(contentsOf: more) }
+            return !isTaken && elements.isEmpty
+        }
+    }
+
+    /// The owner's thread waits for too late a time: it is to look again.
+    func rouse() {
+        monitor.withLock {
+            isRoused = true
+            monitor.wakeAll()
         }
     }
 
@@ -85,6 +103,10 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
                     return .turn
                 }
                 if isClosed { return .closed }
+                if isRoused {
+                    isRoused = false
+                    return .roused
+                }
                 if !monitor.wait(until: deadline), !isPassed, !isClosed { return .time }
             }
         }

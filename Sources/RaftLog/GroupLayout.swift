@@ -34,7 +34,7 @@ public struct GroupLayout: Sendable, Equatable {
     /// The state machine's rows.
     public static let statePrefix: UInt8 = 0x40
 
-    static func familyKey(_ name: String) -> [UInt8] { [familyPrefix] + Array(name.utf8) }
+    package static func familyKey(_ name: String) -> [UInt8] { [familyPrefix] + Array(name.utf8) }
     static func stagedKey(_ name: String) -> [UInt8] { [stagedPrefix] + Array(name.utf8) }
     package static func logKey(_ index: LogIndex) -> [UInt8] { bigEndianBytes(index) }
 
@@ -150,9 +150,23 @@ public struct AppliedState: Sendable, Equatable {
 }
 
 extension GroupLayout {
+    /// How far the state machine is, as `view` sees it.
+    public func applied(in view: any ReadView) throws(EngineError) -> AppliedState {
+        // One row, for whoever reads a key that ends. What is missing or damaged is judged with all the others.
+        if let row = try view.get(meta, key: Self.appliedKey), let state = try? AppliedState(encoded: row) {
+            return state
+        }
+        return try GroupStorageRows.load(self, in: view).applied
+    }
+
     /// The physical family of a logical name, as `view` sees it.
     public func family(_ name: String, in view: any ReadView) throws(EngineError) -> FamilyID? {
-        guard let row = try view.get(meta, key: Self.familyKey(name)) else { return nil }
+        try family(at: Self.familyKey(name), in: view)
+    }
+
+    /// - Parameter key: what `familyKey` makes of the name.
+    package func family(at key: [UInt8], in view: any ReadView) throws(EngineError) -> FamilyID? {
+        guard let row = try view.get(meta, key: key) else { return nil }
         return row.withUnsafeBytes { bigEndianNumber($0) }.map { FamilyID($0) }
     }
 }

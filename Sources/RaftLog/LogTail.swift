@@ -80,6 +80,7 @@ package struct LogTail: Sendable {
         guard lower <= upper, upper <= last.index else { return [] }
         let offset = Int(lower - firstInMemory)
         var found: [Entry] = []
+        found.reserveCapacity(min(Int(upper - lower), bytesMax / 256) + 1)
         var size = 0
         for position in offset...Int(upper - firstInMemory) {
             let entry = entries[position]

@@ -49,12 +49,14 @@ public struct Message: Sendable, Equatable {
     }
 
     public var encoded: [UInt8] {
-        var writer = ByteWriter(reserving: 64)
+        var writer = ByteWriter(reserving: approximateBytes)
         writer.byte(clock > 0 ? 2 : 1)
         writer.varint(from.rawValue)
         writer.varint(to.rawValue)
-        writer.bytes += fromIncarnation.bytes
-        writer.bytes += toIncarnation.bytes
+        for life in [fromIncarnation, toIncarnation] {
+            writer.fixed64(life.high.byteSwapped)
+            writer.fixed64(life.low.byteSwapped)
+        }
         writer.varint(term)
         if clock > 0 { writer.varint(clock) }
         switch body {
@@ -67,7 +69,6 @@ public struct Message: Sendable, Equatable {
             writer.byte(2)
             writer.byte((granted ? 1 : 0) | (isPreVote ? 2 : 0))
         case .append(let previous, let entries, let commit):
-            writer.bytes.reserveCapacity(entries.reduce(96) { $0 + $1.size + 8 })
             writer.byte(3)
             writer.varint(previous.index)
             writer.varint(previous.term)

@@ -33,6 +33,9 @@ package struct Progress: Sendable {
     var heardAt: Milliseconds = 0
     /// The newest read round that it has confirmed.
     package var confirmedRound: UInt64 = 0
+    /// With which of all followers' answers it reached `match`, and `confirmedRound`.
+    var matchOrder: UInt64 = 0
+    var roundOrder: UInt64 = 0
     /// Last index and bytes of each append that is not answered yet.
     private(set) var inflight: Deque<(last: LogIndex, bytes: Int)> = []
     private(set) var inflightBytes = 0

@@ -116,6 +116,7 @@ extension RaftCore {
         }
         votes = [:]
         reads = []
+        thrift = Thrift()
         readRound = 0
         confirmedReadRound = 0
         transferTarget = nil

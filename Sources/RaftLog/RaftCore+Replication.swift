@@ -38,6 +38,7 @@ extension RaftCore {
     mutating func appendToOwnLog(kind: Entry.Kind, payload: [UInt8], stamp: Milliseconds) -> LogPosition {
         let entry = Entry(index: log.last.index + 1, term: term, kind: kind, stamp: stamp, payload: payload)
         appendToLog(entry)
+        thrift.heldBytes += entry.size
         return LogPosition(index: entry.index, term: entry.term)
     }
 
@@ -169,7 +170,10 @@ extension RaftCore {
         follower.isPaused = false
         if configuration.plant != .inflightNeverCleared { follower.acknowledged(match) }
         // Answers may arrive out of order: match only grows.
-        if match > follower.match { follower.match = match }
+        if match > follower.match {
+            thrift.answers += 1
+            (follower.match, follower.matchOrder) = (match, thrift.answers)
+        }
         follower.next = max(follower.next, follower.match + 1)
         switch follower.state {
         case .probe: follower.become(.replicate, next: follower.match + 1)
@@ -203,7 +207,10 @@ extension RaftCore {
         guard role == .leader, var follower = progress[peer] else { return }
         follower.isActive = true
         follower.heardAt = now
-        follower.confirmedRound = max(follower.confirmedRound, min(round, readRound))
+        if min(round, readRound) > follower.confirmedRound {
+            thrift.answers += 1
+            (follower.confirmedRound, follower.roundOrder) = (min(round, readRound), thrift.answers)
+        }
         follower.isThere(now: now)
         progress[peer] = follower
         confirmReads()
@@ -242,6 +249,7 @@ extension RaftCore {
     public mutating func flush() {
         guard role == .leader else { return }
         startReadRound()
+        releaseEntries()
         for peer in progress.keys.sorted() {
             while sendAppend(to: peer) {}
         }
@@ -259,6 +267,7 @@ extension RaftCore {
         case .probe: if follower.isPaused || follower.awaitsEntries { return false }
         case .replicate:
             if follower.next > log.last.index || follower.awaitsEntries { return false }
+            if sparesEntries(peer, next: follower.next) { return false }
             if follower.inflight.count >= configuration.inflightMessagesMax { return false }
             if follower.inflightBytes >= configuration.inflightBytesMax { return false }
         }

@@ -37,6 +37,9 @@ public struct RaftCore: Sendable {
         public var memoryBytesMax = 4 << 20
         /// Reads that may wait for confirmation.
         public var pendingReadsMax = 65_536
+        /// Work that nobody waits for is done once in a tick, in large batches: entries and read rounds for followers beyond a
+        /// quorum, and what a follower applies. If a follower that is counted on stalls, clients wait for up to a tick.
+        public var isThrifty = false
         /// A known defect that is put back, for the simulator to find.
         package var plant: Plant?
 
@@ -103,6 +106,7 @@ public struct RaftCore: Sendable {
     /// The last round for which a quorum has answered, as far as a read waited for it.
     package var confirmedReadRound: UInt64 = 0
     var reads: [PendingRead] = []
+    var thrift = Thrift()
     var unappliedBytes = 0
     /// The group's own commands that this leader has taken and that aren't applied, with their sizes.
     var urgent: [(index: LogIndex, size: Int)] = []
@@ -224,6 +228,7 @@ public struct RaftCore: Sendable {
             let mayGiveUp = configuration.plant != .transferNeverEnds
             if role == .leader, transferTarget != nil, now >= transferDeadline, mayGiveUp { transferTarget = nil }
             guard role == .leader else { return }
+            (thrift.owesEntries, thrift.owesRound) = (true, true)
             if now >= heartbeatDeadline { sendHeartbeats() } else { announceCommits() }
         } else if now >= electionDeadline {
             resetElectionDeadline()

@@ -78,6 +78,8 @@ public struct ReplicaDriver: Sendable {
     private var cuts: [(serial: UInt64, index: LogIndex)] = []
     private var lastIssuedEntry: LogIndex
     private var nextToApply: LogIndex
+    /// There was a tick since all that was committed was handed out to be applied.
+    private var owesApplying = true
     private var proposals: [LogIndex: (term: Term, token: UInt64)] = [:]
     /// What a reader of the engine sees: after a snapshot was accepted this lags behind the core's `applied`
     /// until the snapshot is flipped in.
@@ -132,6 +134,7 @@ public struct ReplicaDriver: Sendable {
     public mutating func tick(now: Milliseconds) {
         core.isDiskStanding = hasDiskStood(for: configuration.core.electionTimeout, now)
         core.tick(now: now)
+        owesApplying = true
         // A leader that can't write must not go on being believed (etcd #15247). One whose disk finishes request after
         // request, each of them bounded, is not stalled, however long its queue. Where nobody else could lead, it goes on.
         if core.isLeader, core.membership.voters.count > 1, configuration.core.plant != .noStallStepDown,
@@ -471,10 +474,26 @@ public struct ReplicaDriver: Sendable {
             write.appliedBytes += entry.size
         }
         nextToApply += LogIndex(entries.count)
+        owesApplying = nextToApply <= core.commit
         return commands
     }
 
-    private var hasMoreToApply: Bool { nextToApply <= core.commit && !core.isBlocked }
+    private var hasMoreToApply: Bool { nextToApply <= core.commit && !core.isBlocked && !gathersCommands }
+
+    /// No client waits for what a follower applies, and rows that many entries change are written once for all of them.
+    private var gathersCommands: Bool {
+        configuration.core.isThrifty && !owesApplying && core.role == .follower && !core.hasCommittedChangeUnapplied
+            && core.unappliedBytes < RaftCore.Thrift.heldBytesMax
+    }
+
+    /// Nothing is under way: a tick has nothing to do before this time, unless an input comes that changes it.
+    package var restsUntil: Milliseconds? {
+        guard pending.isEmpty, core.applied == core.lastPosition.index else { return nil }
+        guard core.isLeader else { return core.role == .follower ? core.electionDeadline : nil }
+        let isAllSaid = core.progress.values.allSatisfy { $0.announcedCommit >= core.commit }
+        return isAllSaid && core.reads.isEmpty ? core.heartbeatDeadline : nil
+    }
+
     /// More is to be written than went into the last write request: `effects` has more to give.
     public var hasMoreToWrite: Bool { hasMoreToApply || core.hasUnsaved }
 
@@ -487,9 +506,9 @@ public struct ReplicaDriver: Sendable {
         }
         floor = max(floor, sizeFloor)
         // A follower that is receiving a snapshot, or catching up from one, needs what comes after it, within reason.
-        sendingSnapshots = sendingSnapshots.filter { peer, snapshot in
-            guard core.isLeader, let match = core.match(of: peer) else { return false }
-            return match < max(floor, snapshot.index)
+        for (peer, snapshot) in sendingSnapshots {
+            let match = core.isLeader ? core.match(of: peer) : nil
+            if (match ?? .max) >= max(floor, snapshot.index) { sendingSnapshots[peer] = nil }
         }
         for snapshot in sendingSnapshots.values
         where appliedBytesTotal - snapshot.bytes <= configuration.snapshotRetainedBytes

@@ -33,6 +33,12 @@ public struct GroupMachine: StateMachine {
     private struct SessionKey: Hashable {
         var shard: ShardID
         var token: [UInt8]
+
+        /// An array would be hashed byte by byte.
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(shard.rawValue)
+            token.withUnsafeBytes { hasher.combine(bytes: $0) }
+        }
     }
     /// Session rows as this batch leaves them; clean ones stay as a cache.
     private var sessions: [SessionKey: SessionRow] = [:]
@@ -182,7 +188,7 @@ public struct GroupMachine: StateMachine {
         guard let index = dirtySessions[key], let row = sessions[key],
             let family = context.families[ShardRecord.family(key.shard)]
         else { return }
-        try setRow(key.shard, family, [ShardRows.session] + key.token, row.encoded, at: index, in: &context)
+        try setRow(key.shard, family, ShardRows.key(ShardRows.session, key.token), row.encoded, at: index, in: &context)
     }
 
     private func decode<Value>(
@@ -341,7 +347,7 @@ public struct GroupMachine: StateMachine {
         _ key: SessionKey, family: FamilyID, in context: ApplyContext
     ) throws(EngineError) -> SessionRow? {
         if let known = sessions[key] { return known }
-        guard let stored = try context.get(family, [ShardRows.session] + key.token) else { return nil }
+        guard let stored = try context.get(family, ShardRows.key(ShardRows.session, key.token)) else { return nil }
         return try decode(stored, SessionRow.init(encoded:))
     }
 

@@ -13,6 +13,20 @@ public struct GroupReader {
         self.view = view
     }
 
+    /// Of the two rows that every read of a shard begins with; made once.
+    private struct ShardKeys {
+        private static let all = (0..<Limits.shardCountMax).map { ShardKeys(ShardID(clamping: $0)) }
+        static func of(_ shard: ShardID) -> ShardKeys { shard.index < all.count ? all[shard.index] : ShardKeys(shard) }
+
+        let record: [UInt8]
+        let family: [UInt8]
+
+        private init(_ shard: ShardID) {
+            record = [GroupLayout.statePrefix] + ShardRecord.key(shard)
+            family = GroupLayout.familyKey(ShardRecord.family(shard))
+        }
+    }
+
     private func stateRow(_ key: [UInt8]) throws(EngineError) -> [UInt8]? {
         try view.get(layout.meta, key: [GroupLayout.statePrefix] + key)
     }
@@ -32,7 +46,7 @@ public struct GroupReader {
     }
 
     public func record(_ shard: ShardID) throws(EngineError) -> ShardRecord? {
-        guard let row = try stateRow(ShardRecord.key(shard)) else { return nil }
+        guard let row = try view.get(layout.meta, key: ShardKeys.of(shard).record) else { return nil }
         return try decode(row, ShardRecord.init(encoded:))
     }
 
@@ -130,11 +144,11 @@ public struct GroupReader {
         try logTime().addingClamped(try record(shard)?.timeShift ?? 0)
     }
 
-    public func applied() throws(EngineError) -> AppliedState { try GroupStorageRows.load(layout, in: view).applied }
+    public func applied() throws(EngineError) -> AppliedState { try layout.applied(in: view) }
 
     /// The shard's family; `nil` while it has no rows.
     public func family(_ shard: ShardID) throws(EngineError) -> FamilyID? {
-        try layout.family(ShardRecord.family(shard), in: view)
+        try layout.family(at: ShardKeys.of(shard).family, in: view)
     }
 
     /// The family of a shard that is served here.

@@ -200,7 +200,15 @@ public enum ShardRows {
     /// User key -> record.
     public static let user: UInt8 = 0x10
 
-    public static func userKey(_ key: [UInt8]) -> [UInt8] { [user] + key }
+    public static func userKey(_ key: [UInt8]) -> [UInt8] { Self.key(user, key) }
+
+    /// `[kind] + rest`, with one allocation.
+    static func key(_ kind: UInt8, _ rest: [UInt8]) -> [UInt8] {
+        Array(unsafeUninitializedCapacity: rest.count + 1) { key, count in
+            key[0] = kind
+            count = key[1...].initialize(fromContentsOf: rest)
+        }
+    }
 
     /// A record is a byte of flags, its end if it has one and its version if it has one (8 bytes each, big-endian), and the
     /// value. The lower half of the flags is for the value's type; so far there are only strings.

@@ -35,6 +35,9 @@ struct GroupKnobs {
         configuration.applyBytesMax = pick([48, 1 << 20])
         configuration.logBytesMax = pick([48, 4 << 20])
         configuration.core.plant = options.plant?.inCore
+        // From a copy: what else a seed draws doesn't depend on it.
+        var ahead = random
+        configuration.core.isThrifty = Bool.random(using: &ahead)
         driver = configuration
         latePercent = pick([10, 20, 70])
         roundDelayMax = pick([0, 0, 1, 4])

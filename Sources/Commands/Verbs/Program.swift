@@ -16,6 +16,7 @@ package enum Program {
         signal(SIGPIPE, SIG_IGN)
         // Who started us may ignore how its children end; we must hear it of ours.
         signal(SIGCHLD, SIG_DFL)
+        FlotillaClient.prepareProcess()
         exit(await run(ArgumentText.commandLine()))
     }
 

@@ -9,8 +9,8 @@ internal import Sharding
 extension GroupFront {
     /// What is asked of the log at once: one round of the group for all of it.
     struct Submission {
-        fileprivate(set) var proposals: [([UInt8], @Sendable (ProposalResult<GroupReply>) -> Void)] = []
-        fileprivate(set) var reads: [@Sendable (ReadResult) -> Void] = []
+        fileprivate(set) var proposals: [Proposal<GroupReply>] = []
+        fileprivate(set) var reads: [ClientRead] = []
         /// Told true before several reads are answered one behind the other, and false after them.
         var isReading: (@Sendable (Bool) -> Void)?
     }
@@ -20,13 +20,19 @@ extension GroupFront {
         guard !submission.proposals.isEmpty || !submission.reads.isEmpty else { return }
         guard let host = node.host else {
             // It has stopped since.
-            for proposal in submission.proposals { proposal.1(.busy) }
-            for read in submission.reads { read(.busy) }
+            for proposal in submission.proposals { proposal.done(.busy) }
+            for read in submission.reads { read.refuse() }
             return
         }
         if submission.reads.count > 1, let isReading = submission.isReading {
-            submission.reads.insert({ _ in isReading(true) }, at: 0)
-            submission.reads.append { _ in isReading(false) }
+            func saying(_ isBeginning: Bool) -> ClientRead {
+                ClientRead { _ in
+                    isReading(isBeginning)
+                    return true
+                }
+            }
+            submission.reads.insert(saying(true), at: 0)
+            submission.reads.append(saying(false))
         }
         host.submit(proposals: submission.proposals, reads: submission.reads)
     }
@@ -61,10 +67,12 @@ extension GroupFront {
             done(result)
         }
         if transaction.isRead {
-            submission.reads.append { result in
-                guard !isFull() else { return finish(.failure(Self.crowded)) }
-                self.read(transaction, result, isLast: false, finish)
-            }
+            submission.reads.append(
+                ClientRead { result in
+                    guard isFull() else { return self.answer(transaction, result, isLast: false, finish) }
+                    finish(.failure(Self.crowded))
+                    return true
+                })
             return true
         }
         if transaction.addsData, node.space.isShort, host.status.role == .leader {
@@ -83,6 +91,12 @@ extension GroupFront {
             return true
         }
         let answer = { @Sendable (result: ProposalResult<GroupReply>) in self.answer(result, finish) }
+        // Looked at once: writers that begin to be slowed in this moment are so from the next write on.
+        let maySlow = source.maySlow
+        guard transaction.readsValues || maySlow else {
+            submission.proposals.append(Proposal(command, answer))
+            return true
+        }
         /// False: it waits until others have their answers.
         let propose = { @Sendable [longAnswers] () -> Bool in
             guard transaction.readsValues else {
@@ -105,10 +119,8 @@ extension GroupFront {
             }
             return place != .waits
         }
-        // Looked at once: writers that begin to be slowed in this moment are so from the next write on.
-        let maySlow = source.maySlow
         // What goes by itself must not overtake what was asked for before.
-        if transaction.readsValues || maySlow { submit(&submission) }
+        submit(&submission)
         if maySlow, let shard {
             let isAdmitted = source.admits(transaction.payloadBytes, to: shard) { isTaken in
                 if isTaken { _ = propose() } else { finish(.failure(Self.tooFast(shard))) }
@@ -116,7 +128,7 @@ extension GroupFront {
             guard isAdmitted else { return false }
         }
         if transaction.readsValues { return propose() }
-        submission.proposals.append((command, answer))
+        submission.proposals.append(Proposal(command, answer))
         return true
     }
 
@@ -145,35 +157,42 @@ extension GroupFront {
         source.whenDecided(shard) { finish(.failure(self.error($0, of: shard.shard))) }
     }
 
+    /// False: it isn't in memory, and nothing was answered.
+    private func answer(
+        _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: @escaping Finish
+    ) -> Bool {
+        do throws(EngineError) { try read(transaction, result, isLast: isLast, finish) } catch {
+            if error == ClientRead.notInMemory { return false }
+            finish(.failure(unreadable(error)))
+        }
+        return true
+    }
+
     private func read(
         _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: @escaping Finish
-    ) {
+    ) throws(EngineError) {
         guard case .ready(let snapshot) = result else { return finish(.failure(readFailure(result))) }
         let reader = GroupReader(node.layout, in: snapshot)
-        do throws(EngineError) {
-            guard let count = try knownShardCount(reader) else {
-                return finish(.failure(error(.wrongGroup(shard: 0))))
+        guard let count = try knownShardCount(reader) else {
+            return finish(.failure(error(.wrongGroup(shard: 0))))
+        }
+        switch try reader.read(transaction, shardCount: count) {
+        case .failure(let refusal): refuse(refusal, finish)
+        case .success(let outcome):
+            var shard: ShardID { Slot.shard(of: transaction.steps[0].key, shardCount: count) }
+            let next = outcome.answers.lazy.compactMap { answer in
+                if case .value(_, let end, _) = answer { end } else { nil }
+            }.min()
+            if !isLast, transaction.listsKeys, try isOverdue(shard, reader) {
+                return afterTimeHasPassed { _ = self.answer(transaction, $0, isLast: true, finish) }
             }
-            switch try reader.read(transaction, shardCount: count) {
-            case .failure(let refusal): refuse(refusal, finish)
-            case .success(let outcome):
-                let shard = Slot.shard(of: transaction.steps[0].key, shardCount: count)
-                let next = outcome.answers.lazy.compactMap { answer in
-                    if case .value(_, let end, _) = answer { end } else { nil }
-                }.min()
-                if !isLast, transaction.listsKeys, try isOverdue(shard, reader) {
-                    return afterTimeHasPassed { self.read(transaction, $0, isLast: true, finish) }
-                }
-                guard let next else { return finish(.success(outcome)) }
-                let clock = try clock(of: shard, reader)
-                if !isLast, next <= clock {
-                    return afterTimeHasPassed { self.read(transaction, $0, isLast: true, finish) }
-                }
-                // What is left of a key's life gets less also while the log has no entries.
-                finish(.success(KvOutcome(outcome.answers, time: max(outcome.time, min(clock, next - 1)))))
+            guard let next else { return finish(.success(outcome)) }
+            let clock = try clock(of: shard, reader)
+            if !isLast, next <= clock {
+                return afterTimeHasPassed { _ = self.answer(transaction, $0, isLast: true, finish) }
             }
-        } catch {
-            finish(.failure(unreadable(error)))
+            // What is left of a key's life gets less also while the log has no entries.
+            finish(.success(KvOutcome(outcome.answers, time: max(outcome.time, min(clock, next - 1)))))
         }
     }
 }

@@ -49,8 +49,8 @@ final class GroupFront: KvHandler {
         guard let host = node.host else {
             return reply.send(requests.map { KvResponse(id: $0.id, node.unavailable()) })
         }
-        var proposals: [([UInt8], @Sendable (ProposalResult<GroupReply>) -> Void)] = []
-        var reads: [@Sendable (ReadResult) -> Void] = []
+        var proposals: [Proposal<GroupReply>] = []
+        var reads: [ClientRead] = []
         var transactions = Submission()
         let now = HostClock.nanoseconds()
         let cluster = ShardMap.mark(ofCluster: node.clusterID)
@@ -76,11 +76,11 @@ final class GroupFront: KvHandler {
             case .scan(let scan):
                 reads.append(reading(pending, id, reply) { self.answer(id, scan, $0, isLast: $1) })
             case .listSessions(let question):
-                reads.append { result in self.finish(pending, self.answer(id, question, result), reply) }
+                reads.append(reading(pending, id, reply) { result, _ in self.answer(id, question, result) })
             case .closeSession(let shard, let token):
                 if token.count == SessionStamp.tokenBytes {
                     proposals.append(
-                        (
+                        Proposal(
                             GroupCommand.closeSession(shard, token: token).encoded,
                             { result in self.finish(pending, self.answer(id, result), reply) }
                         ))
@@ -107,11 +107,13 @@ final class GroupFront: KvHandler {
                     let slowed = source.maySlow ? shard(of: request.operation) : nil
                     let isAdmitted = slowed.map { shard in
                         source.admits(key.count + operation.longestValue.count, to: shard) { isTaken in
-                            guard !isTaken else { return host.submit(proposals: [(command, answer)], reads: []) }
+                            guard !isTaken else {
+                                return host.submit(proposals: [Proposal(command, answer)], reads: [])
+                            }
                             self.finish(pending, .said(KvResponse(id: id, Self.tooFast(shard))), reply)
                         }
                     }
-                    if isAdmitted != false { proposals.append((command, answer)) }
+                    if isAdmitted != false { proposals.append(Proposal(command, answer)) }
                 }
             }
         }
@@ -126,17 +128,23 @@ final class GroupFront: KvHandler {
         case frozen(ShardEpoch, id: UInt64)
         /// A key that it is about has ended by the clock, and not by the log, which has had no entry since.
         case overdue
+        /// It will be read again, from the disk.
+        case notInMemory
     }
 
     /// Looks, and once more after the log's time has passed, if that is overdue.
     private func reading(
         _ pending: NodeMetrics.Pending?, _ id: UInt64, _ reply: any ResponseSink,
         _ look: @escaping @Sendable (ReadResult, _ isLast: Bool) -> Outcome
-    ) -> @Sendable (ReadResult) -> Void {
-        { result in
+    ) -> ClientRead {
+        ClientRead { result in
             let outcome = reply.isFull ? .said(KvResponse(id: id, Self.crowded)) : look(result, false)
-            guard case .overdue = outcome else { return self.finish(pending, outcome, reply) }
-            self.afterTimeHasPassed { self.finish(pending, look($0, true), reply) }
+            switch outcome {
+            case .notInMemory: return false
+            case .overdue: self.afterTimeHasPassed { self.finish(pending, look($0, true), reply) }
+            case .said, .frozen: self.finish(pending, outcome, reply)
+            }
+            return true
         }
     }
 
@@ -160,7 +168,7 @@ final class GroupFront: KvHandler {
     private func finish(_ pending: NodeMetrics.Pending?, _ outcome: Outcome, _ reply: any ResponseSink) {
         switch outcome {
         case .said(let response): finish(pending, response, reply)
-        case .overdue: break
+        case .overdue, .notInMemory: break
         case .frozen(let shard, let id):
             source.whenDecided(shard) { fate in
                 self.finish(pending, KvResponse(id: id, self.error(fate, of: shard.shard)), reply)
@@ -274,6 +282,10 @@ final class GroupFront: KvHandler {
         }
     }
 
+    private func unread(_ id: UInt64, _ error: EngineError) -> Outcome {
+        error == ClientRead.notInMemory ? .notInMemory : .said(KvResponse(id: id, unreadable(error)))
+    }
+
     /// What is damaged here may be whole at another replica, which is to lead then.
     func unreadable(_ error: EngineError) -> KvError {
         node.host?.noteDamage(error)
@@ -313,7 +325,7 @@ final class GroupFront: KvHandler {
                 return .said(KvResponse(id: id, .value(record?.value)))
             }
         } catch {
-            return .said(KvResponse(id: id, unreadable(error)))
+            return unread(id, error)
         }
     }
 
@@ -331,7 +343,7 @@ final class GroupFront: KvHandler {
                 return .said(KvResponse(id: id, .sessions(page.sessions, more: page.more, logTime: time)))
             }
         } catch {
-            return .said(KvResponse(id: id, unreadable(error)))
+            return unread(id, error)
         }
     }
 
@@ -356,7 +368,7 @@ final class GroupFront: KvHandler {
             case .success(let page): return .said(KvResponse(id: id, .page(pairs: page.pairs, more: page.more)))
             }
         } catch {
-            return .said(KvResponse(id: id, unreadable(error)))
+            return unread(id, error)
         }
     }
 }

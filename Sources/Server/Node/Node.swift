@@ -246,6 +246,8 @@ final class Node<Machine: StateMachine>: Sendable {
     private func run() throws(EngineError) {
         var configuration = ReplicaHost<Machine>.Configuration(staging: directory.staging)
         configuration.driver.retainedEntries = options.retainedEntries
+        configuration.driver.core.isThrifty = !options.isController
+        configuration.clientLoop = links.loop
         // It has no shards, each of which would want one.
         if options.isController { configuration.spareFamilies = 2 }
         var random = SystemRandomNumberGenerator()

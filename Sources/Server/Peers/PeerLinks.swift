@@ -18,6 +18,9 @@ final class PeerLinks: Sendable {
         var task: Task<Void, Never>
     }
 
+    /// Runs a job on one of the event loops, always the same.
+    let loop: @Sendable (@escaping @Sendable () -> Void) -> Void = EventLoops.next().execute
+
     private let gid: GroupID
     private let ownAddress: String
     private let log: Logger

@@ -58,6 +58,9 @@ struct Knobs {
         configuration.retainedEntries = pick([6, 30, 10_000])
         configuration.applyBytesMax = pick(isHot ? [1 << 20] : [120, 1 << 20])
         configuration.logBytesMax = pick(isHot ? [4 << 20] : [120, 4 << 20])
+        // From a copy: what else a seed draws doesn't depend on it.
+        var ahead = random
+        configuration.core.isThrifty = Bool.random(using: &ahead)
         driver = configuration
         tickInterval = 10
         roundDelayMax = pick([0, 0, 1, 4])

@@ -17,6 +17,11 @@ final class RedisClients: Sendable {
         var command = ""
         var version = 2
         let close: @Sendable () -> Void
+
+        mutating func note(_ conversation: Conversation, at now: UInt64) {
+            (heardAt, command, version) = (now, conversation.lastCommand, conversation.version)
+            (name, library) = (conversation.name, conversation.library)
+        }
     }
 
     private struct State {
@@ -45,11 +50,7 @@ final class RedisClients: Sendable {
     func heard(_ conversation: Conversation) {
         let now = HostClock.monotonic()
         state.withLock { state in
-            state.clients[conversation.id]?.heardAt = now
-            state.clients[conversation.id]?.name = conversation.name
-            state.clients[conversation.id]?.library = conversation.library
-            state.clients[conversation.id]?.command = conversation.lastCommand
-            state.clients[conversation.id]?.version = conversation.version
+            state.clients[conversation.id]?.note(conversation, at: now)
         }
     }
 

@@ -1,0 +1,124 @@
+internal import CChecksum
+
+/// Rows that were read lately, for readers of any age: each gets exactly what its own snapshot would show, or nothing
+/// (decision 0042). Pure.
+///
+/// Writes are numbered, one at a time. A key belongs to a set of a few rows, which knows the last write that has begun to change
+/// any key of it. A reader brings the last write that had ended when it began. If the set's is no later, the key has had one
+/// value from then until now: the reader may take it from here, or leave it here.
+package struct RowCache: Sendable {
+    /// Of key and value. What is longer costs more to send than to find.
+    package static let rowBytesMax = 2 << 10
+    private static let ways = 8
+    /// What two arrays take beside their bytes.
+    private static let rowOverhead = 80
+
+    private struct Row: Sendable {
+        var family: FamilyID
+        var key: [UInt8]
+        var value: [UInt8]?
+
+        var bytes: Int { key.count + (value?.count ?? 0) + RowCache.rowOverhead }
+    }
+
+    private struct RowSet: Sendable {
+        var changedBy: UInt64
+        /// Part of each row's hash, so that other rows needn't be looked at; 0: there is none.
+        var tags = SIMD8<UInt8>.zero
+    }
+
+    private let bytesMax: Int
+    private let seed: UInt64
+    /// Empty until something is kept: where nobody reads, writes cost nothing.
+    private var sets: [RowSet] = []
+    private var rows: [Row?] = []
+    /// Goes round, and takes rows out where room is needed.
+    private var hand = 0
+    private var begun: UInt64 = 0
+    /// The last write that has ended: what a reader brings. It asks before it takes its snapshot.
+    package private(set) var written: UInt64 = 0
+    package private(set) var bytes = 0
+
+    /// - Parameter bytesMax: of rows; the table takes an eighth as much again.
+    package init(bytesMax: Int, seed: UInt64) {
+        self.bytesMax = bytesMax
+        self.seed = seed
+    }
+
+    private func place(_ family: FamilyID, _ key: UnsafeRawBufferPointer) -> (set: Int, tag: UInt8) {
+        let hash = flotilla_hash128(key.baseAddress, key.count, seed &+ family.rawValue)
+        let set = hash.low.multipliedFullWidth(by: UInt64(sets.count)).high
+        return (Int(set), max(1, UInt8(truncatingIfNeeded: hash.high)))
+    }
+
+    /// A set has a tag once.
+    private func slot(_ set: Int, _ tag: UInt8) -> Int? {
+        let tags = sets[set].tags
+        for way in 0..<Self.ways where tags[way] == tag { return set * Self.ways + way }
+        return nil
+    }
+
+    // MARK: - Readers
+
+    /// `nil`: it isn't known. `.some(nil)`: the key is absent.
+    package func find(_ family: FamilyID, _ key: [UInt8], asOf write: UInt64) -> [UInt8]?? {
+        guard !sets.isEmpty else { return nil }
+        let (set, tag) = key.withUnsafeBytes { place(family, $0) }
+        guard sets[set].changedBy <= write, let slot = slot(set, tag), let row = rows[slot], row.family == family,
+            row.key == key
+        else { return nil }
+        return .some(row.value)
+    }
+
+    /// Offers what a snapshot has shown.
+    package mutating func keep(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, asOf write: UInt64) {
+        let row = Row(family: family, key: key, value: value)
+        guard row.bytes <= min(bytesMax, Self.rowBytesMax + Self.rowOverhead) else { return }
+        if sets.isEmpty {
+            sets = Array(repeating: RowSet(changedBy: begun), count: max(1, bytesMax / 200 / Self.ways))
+            rows = Array(repeating: nil, count: sets.count * Self.ways)
+        }
+        let (set, tag) = key.withUnsafeBytes { place(family, $0) }
+        guard sets[set].changedBy <= write else { return }
+        while bytes + row.bytes > bytesMax { remove(advanceHand()) }
+        let slot = slot(set, tag) ?? slot(set, 0) ?? set * Self.ways + advanceHand() % Self.ways
+        remove(slot)
+        rows[slot] = row
+        sets[set].tags[slot % Self.ways] = tag
+        bytes += row.bytes
+    }
+
+    private mutating func advanceHand() -> Int {
+        hand = (hand + 1) % rows.count
+        return hand
+    }
+
+    private mutating func remove(_ slot: Int) {
+        bytes -= rows[slot]?.bytes ?? 0
+        rows[slot] = nil
+        sets[slot / Self.ways].tags[slot % Self.ways] = 0
+    }
+
+    /// Gives its memory back.
+    package mutating func removeAll() { (sets, rows, bytes) = ([], [], 0) }
+
+    // MARK: - The writer
+
+    /// Before the engine is given the batch.
+    ///
+    /// - Parameter unread: a family of which nothing is ever kept.
+    package mutating func beginWrite(_ batch: WriteBatch, but unread: FamilyID) {
+        begun += 1
+        guard !sets.isEmpty else { return }
+        batch.forEachOperation { (operation, key, _) throws(Never) in
+            guard operation.family != unread, !sets.isEmpty else { return }
+            guard operation.kind == .put || operation.kind == .delete else { return removeAll() }
+            let (set, tag) = place(operation.family, key)
+            sets[set].changedBy = begun
+            if let slot = slot(set, tag) { remove(slot) }
+        }
+    }
+
+    /// The engine has returned, with or without an error.
+    package mutating func endWrite() { written = begun }
+}

@@ -1,0 +1,124 @@
+public import Engines
+internal import RaftLog
+internal import Synchronization
+
+/// A linearizable read of a client, which may be tried on what is in memory first.
+public struct ClientRead: Sendable {
+    /// What a view of memory throws for a row that it lacks, and for any cursor.
+    public static let notInMemory = EngineError.busy("not in memory")
+
+    let answer: @Sendable (ReadResult) -> Bool
+
+    /// - Parameter answer: returns false, and has answered nothing, if its view has thrown `notInMemory`. Then, and only then, it is
+    ///   called once more.
+    public init(_ answer: @escaping @Sendable (ReadResult) -> Bool) { self.answer = answer }
+
+    /// It won't be read.
+    public func refuse() { _ = answer(.busy) }
+}
+
+/// Answers reads that are confirmed, in their order: from memory as far as that goes, and the rest on a thread that may wait for
+/// the disk (decision 0042).
+final class ReadDesk: Sendable {
+    /// Rows that are read from memory in one go: others wait for that thread.
+    private static let quickRowsMax = 8_192
+
+    private let engine: any StorageEngine
+    private let log: FamilyID
+    private let cache: Mutex<RowCache>
+    private let waiting = Mailbox<(reads: ArraySlice<ClientRead>, isOfClients: Bool)>()
+    /// Batches of clients that the thread has yet to answer. Who overtook them might show an older value behind a newer one.
+    private let unanswered = Atomic<Int>(0)
+
+    init(_ engine: any StorageEngine, _ layout: GroupLayout, cacheBytes: Int, seed: UInt64) {
+        self.engine = engine
+        log = layout.log
+        cache = Mutex(RowCache(bytesMax: cacheBytes, seed: seed))
+    }
+
+    /// Whatever changes rows that clients read goes through here, one write at a time.
+    func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
+        cache.withLock { $0.beginWrite(batch, but: log) }
+        defer { cache.withLock { $0.endWrite() } }
+        try engine.write(batch, durability: durability)
+    }
+
+    /// Nobody will read here for a while.
+    func forget() { cache.withLock { $0.removeAll() } }
+
+    /// Reads of clients; one call at a time. Never waits for the disk.
+    func answer(_ reads: [ClientRead]) {
+        var rest = reads[...]
+        if unanswered.load(ordering: .acquiring) == 0 {
+            let memory = ReadResult.ready(View(self, asOf: cache.withLock { $0.written }, over: nil))
+            rest = reads.drop { $0.answer(memory) }
+        }
+        guard !rest.isEmpty else { return }
+        unanswered.add(1, ordering: .relaxed)
+        if !waiting.post((rest, true)) { for read in rest { read.refuse() } }
+    }
+
+    /// A read that gets the engine's own snapshot.
+    func answerFromEngine(_ done: @escaping @Sendable (ReadResult) -> Void) {
+        let read = ClientRead { result in
+            done(result)
+            return true
+        }
+        if !waiting.post(([read], false)) { done(.busy) }
+    }
+
+    func close() { waiting.close() }
+
+    /// The thread: one snapshot for all that has queued.
+    func run() {
+        var batch: [(reads: ArraySlice<ClientRead>, isOfClients: Bool)] = []
+        while waiting.take(into: &batch) {
+            let written = cache.withLock { $0.written }
+            var (plain, cached) = (ReadResult.busy, ReadResult.busy)
+            do throws(EngineError) {
+                let snapshot = try engine.snapshot()
+                (plain, cached) = (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
+            } catch {
+                (plain, cached) = (.failed(error), .failed(error))
+            }
+            for (reads, isOfClients) in batch {
+                for read in reads { _ = read.answer(isOfClients ? cached : plain) }
+                if isOfClients { unanswered.subtract(1, ordering: .releasing) }
+            }
+            if case .ready(let snapshot) = plain { snapshot.close() }
+        }
+    }
+
+    /// The cache before a snapshot, or alone. Of one thread, as any snapshot.
+    private final class View: ReadSnapshot, @unchecked Sendable {
+        private let desk: ReadDesk
+        private let written: UInt64
+        private let snapshot: (any ReadSnapshot)?
+        private var rowsLeft: Int
+
+        init(_ desk: ReadDesk, asOf written: UInt64, over snapshot: (any ReadSnapshot)?) {
+            self.desk = desk
+            self.written = written
+            self.snapshot = snapshot
+            rowsLeft = snapshot == nil ? ReadDesk.quickRowsMax : .max
+        }
+
+        func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
+            rowsLeft -= 1
+            if rowsLeft >= 0, let known = desk.cache.withLock({ $0.find(family, key, asOf: written) }) { return known }
+            guard let snapshot else { throw ClientRead.notInMemory }
+            let value = try snapshot.get(family, key: key)
+            if family != desk.log { desk.cache.withLock { $0.keep(family, key, value, asOf: written) } }
+            return value
+        }
+
+        func cursor(
+            _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading: CursorContents
+        ) throws(EngineError) -> any Cursor {
+            guard let snapshot else { throw ClientRead.notInMemory }
+            return try snapshot.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: reading)
+        }
+
+        func close() {}
+    }
+}

@@ -1,0 +1,34 @@
+internal import Glibc
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// The event loops that all connections of a process share.
+package enum EventLoops {
+    /// For a program, before its first connection: a loop for every other processor, unless NIO_SINGLETON_GROUP_LOOP_COUNT says how
+    /// many. Writers, readers and engines need the others, and what passes from loop to loop wakes a thread each time.
+    package static func prepare() {
+        guard getenv("NIO_SINGLETON_GROUP_LOOP_COUNT") == nil else { return }
+        NIOSingletons.groupLoopCountSuggestion = max(1, System.coreCount / 2)
+    }
+
+    /// One after the other.
+    package static func next() -> LoopExecutor { executors[turn.add(1, ordering: .relaxed).oldValue % executors.count] }
+
+    private static let turn = Atomic<Int>(0)
+    private static let executors = MultiThreadedEventLoopGroup.singleton.makeIterator().map(LoopExecutor.init)
+}
+
+/// Runs jobs and tasks on an event loop. They must not block.
+package final class LoopExecutor: TaskExecutor {
+    private let loop: any EventLoop
+
+    fileprivate init(_ loop: any EventLoop) { self.loop = loop }
+
+    package func execute(_ job: @escaping @Sendable () -> Void) { loop.execute(job) }
+
+    package func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+    }
+}
