@@ -276,9 +276,8 @@ if !coreOnly {
             dependencies: [
                 "Admission", "Bytes", "Client", "ClientCore", "Keyspace", "Wire", "Sharding", "RaftHost", "RaftLog",
                 "Engines",
-                "HTTPService", "RESP", "Telemetry", grpcCore, grpcTransport, logging, deque,
+                "HTTPService", "RESP", "Telemetry", grpcCore, logging, deque,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP2", package: "swift-nio-http2"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
             ],
             swiftSettings: settings),

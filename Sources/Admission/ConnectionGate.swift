@@ -73,11 +73,17 @@ public final class ConnectionGate: Sendable {
             state.turnedAway += 1
             return channel
         }
-        channel?.close(promise: nil)
+        // Not at once: whoever needs the room may be on its event loop, in the middle of something.
+        if let channel { channel.eventLoop.execute { channel.close(promise: nil) } }
     }
 
     /// Closes all connections.
     public func close() { for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) } }
+
+    /// The same, and returns when they are closed.
+    public func closeAndWait() async {
+        for channel in state.withLock({ Array($0.channels.values) }) { try? await channel.close() }
+    }
 
     /// A request has come over a connection, or a stream has been opened on it.
     public func begin(_ number: ConnectionTable.Number) { state.withLock { $0.table.begin(number) } }

@@ -308,7 +308,7 @@ public final class FlotillaClient: Sendable {
             var streams = connections[address] ?? Array(repeating: nil, count: max(1, options.streamsPerNode))
             if let stream = streams[place], !stream.isBroken { return stream }
             guard let endpoint = Address(toCall: address) else { return nil }
-            let stream = SessionStream(Connection(endpoint))
+            let stream = SessionStream(endpoint)
             streams[place] = stream
             connections[address] = streams
             return stream

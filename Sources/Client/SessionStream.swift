@@ -1,6 +1,5 @@
 internal import Bytes
 internal import ClientCore
-internal import GRPCCore
 internal import Keyspace
 internal import Synchronization
 internal import Wire
@@ -21,9 +20,9 @@ final class SessionStream: StreamSpeaker {
     private let outbox = Outbox<KvRequest>(countMax: 65_536, bytesMax: 256 << 20)
     private let task: Mutex<Task<Void, Never>?>
 
-    init(_ connection: Connection) {
+    init(_ endpoint: Address) {
         task = Mutex(nil)
-        let running = Task { [self] in await run(connection) }
+        let running = Task { [self] in await run(endpoint) }
         task.withLock { $0 = running }
     }
 
@@ -48,18 +47,8 @@ final class SessionStream: StreamSpeaker {
         }
     }
 
-    private func run(_ connection: Connection) async {
-        let kv = Flotilla_V1_Kv.Client(wrapping: connection.client)
-        let (stream, end) = AsyncStream<Never>.makeStream()
-        try? await connection.call(self) { metadata in
-            try await kv.session(metadata: metadata, options: .flotilla()) { _ in
-                // Until gRPC cancels it, since the stream has ended, or this session is closed.
-                for await _ in stream {}
-            } onResponse: { response in
-                for try await _ in response.messages {}
-            }
-        }
-        end.finish()
+    private func run(_ endpoint: Address) async {
+        await call(CallPath.session, at: endpoint)
         outbox.close()
         Self.tell(
             state.withLock { state in
@@ -107,11 +96,6 @@ final class SessionStream: StreamSpeaker {
         let responses = try KvFrames.responses(in: message)
         Self.tell(state.withLock { $0.window.received(responses, now: ClientClock.now) })
     }
-
-    /// The call ends with an error, and so does this session.
-    func failed(_ error: any Error) {}
-
-    var listens: Bool { true }
 
     func speak(into message: inout ByteWriter) -> Bool {
         while true {

@@ -1,7 +1,6 @@
 public import GRPCCore
 internal import GRPCNIOTransportHTTP2TransportServices
 public import Keyspace
-internal import NIOCore
 internal import Synchronization
 
 extension CallOptions {
@@ -24,10 +23,9 @@ public final class Connection: Sendable {
     public let client: GRPCClient<Transport>
     private let transport: Transport
     private let runner: Task<Void, Never>
-    private let speakers = SpeakerDesk()
 
     public init(_ endpoint: Address) {
-        let config = HTTP2ClientTransport.WrappedChannel.Config.defaults { [speakers] config in
+        let config = HTTP2ClientTransport.WrappedChannel.Config.defaults { config in
             config.http2.maxFrameSize = 1 << 18
             config.http2.targetWindowSize = 8 << 20
             config.connection.maxIdleTime = nil
@@ -35,15 +33,6 @@ public final class Connection: Sendable {
             config.connection.keepalive = .init(time: .seconds(10), timeout: .seconds(5), allowWithoutCalls: true)
             // Outboxes gather already; waiting 100 µs for more to flush would only add to every answer.
             config.connection.flushCoalescing = nil
-            // The only hook that the transport has at a stream.
-            config.channelDebuggingCallbacks.onCreateHTTP2Stream = { stream in
-                stream.eventLoop.makeCompletedFuture {
-                    let pipe = MessagePipe(.client, messageBytesMax: CallOptions.responseBytesMax) {
-                        speakers.take(&$0)
-                    }
-                    try stream.pipeline.syncOperations.addHandler(pipe, position: .first)
-                }
-            }
         }
         transport = EndpointTransport(endpoint, config: config)
         let client = GRPCClient(transport: transport, interceptors: [DepartureWatch()])
@@ -56,14 +45,6 @@ public final class Connection: Sendable {
         // A client that has not begun to run doesn't tell it.
         transport.beginGracefulShutdown()
         runner.cancel()
-    }
-
-    /// Makes a call whose messages the speaker sends and receives, past gRPC. `body` gets what must go with the call's
-    /// metadata; it sends nothing itself, and receives nothing but the end.
-    public func call<Result>(
-        _ speaker: any StreamSpeaker, _ body: (Metadata) async throws -> Result
-    ) async rethrows -> Result {
-        try await speakers.call(speaker, body)
     }
 }
 

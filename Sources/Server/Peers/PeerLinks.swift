@@ -1,5 +1,4 @@
 internal import Bytes
-internal import GRPCCore
 internal import Keyspace
 internal import Logging
 internal import RaftLog
@@ -62,22 +61,8 @@ final class PeerLinks: Sendable {
         var pause = Self.pauseMin
         while !Task.isCancelled {
             let start = ContinuousClock.now
-            do {
-                let connection = Connection(endpoint)
-                let peer = Flotilla_V1_Peer.Client(wrapping: connection.client)
-                let (stream, end) = AsyncStream<Never>.makeStream()
-                defer { end.finish() }
-                try await connection.call(speaker) { metadata in
-                    try await peer.raft(metadata: metadata, options: .flotilla()) { _ in
-                        // Until gRPC cancels it, since the stream has ended, or this link does.
-                        for await _ in stream {}
-                    } onResponse: { response in
-                        for try await _ in response.messages {}
-                    }
-                }
-            } catch {
-                // Whatever was wrong, it is tried again.
-            }
+            // Whatever ends it, it is tried again.
+            await speaker.call(CallPath.raft, at: endpoint)
             // A stream that has lasted is opened anew at once, so that a leader can say that it lives.
             pause = ContinuousClock.now - start > .seconds(1) ? Self.pauseMin : min(Self.pauseMax, pause * 2)
             try? await Task.sleep(for: .milliseconds(pause))
@@ -138,8 +123,6 @@ private final class RaftSpeaker: StreamSpeaker {
 
     /// Acknowledgements are not sent.
     func receive(_ message: UnsafeRawBufferPointer) {}
-    func failed(_ error: any Error) {}
-    var listens: Bool { true }
 
     func speak(into message: inout ByteWriter) -> Bool {
         let envelopes = state.withLock { state in

@@ -1,28 +1,39 @@
 public import Bytes
+public import GRPCCore
 internal import NIOCore
 internal import Synchronization
 
-/// Whoever speaks over a stream whose messages go past gRPC (`MessagePipe`). All of it is called on the stream's event loop,
-/// which must not wait.
+/// Whoever speaks over a gRPC stream of a `StreamConnection`. All of it is called on the stream's event loop, which must not wait.
 public protocol StreamSpeaker: AnyObject, Sendable {
-    /// The stream is there. Who has something to say, or listens again, rings.
+    /// The stream is there. Who has something to say, listens again or has come to its status, rings.
     func begin(_ bell: StreamBell)
     /// A whole message has come.
     func receive(_ message: UnsafeRawBufferPointer) throws
-    /// What has come can't be taken: `receive` has thrown this, or it is a `MessageRefusal`. Nothing more comes.
-    func failed(_ error: any Error)
+    /// Nothing more comes: the other side has ended, or what it said can't be taken.
+    func heardAll(_ failure: RPCError?)
     /// While false, nothing more is read.
     var listens: Bool { get }
     /// Appends the next message. False: there is nothing to say now.
     func speak(into message: inout ByteWriter) -> Bool
+    /// In a server: all is said, and the call ends so.
+    var status: CallStatus? { get }
     /// The stream is gone.
     func end()
 }
 
-/// A message that never reaches its speaker.
-public enum MessageRefusal: Error, Equatable {
-    case compressed
-    case tooLong(bytes: Int)
+extension StreamSpeaker {
+    public var listens: Bool { true }
+    public var status: CallStatus? { nil }
+    public func heardAll(_ failure: RPCError?) {}
+}
+
+/// Counts what a server's stream holds.
+package protocol StreamBudget: AnyObject {
+    /// A long message begins. Throws if there is no room for it.
+    func admit(_ bytes: Int) throws(RPCError)
+    /// Counts bytes for as long as somebody has what is returned.
+    func hold(_ bytes: Int) -> any Sendable
+    func close()
 }
 
 /// Has a stream look at what its speaker has to say. Any thread may ring, as often as it likes: the stream looks once for
@@ -30,19 +41,19 @@ public enum MessageRefusal: Error, Equatable {
 public final class StreamBell: Sendable {
     private let isRung = Atomic(false)
     private let eventLoop: any EventLoop
-    private let look: @Sendable () -> Void
+    private let wake: @Sendable () -> Void
 
-    init(_ eventLoop: any EventLoop, _ look: @escaping @Sendable () -> Void) {
+    /// - Parameter wake: has the stream look later, never at once: who rings may hold locks.
+    init(_ eventLoop: any EventLoop, _ wake: @escaping @Sendable () -> Void) {
         self.eventLoop = eventLoop
-        self.look = look
+        self.wake = wake
     }
 
     public func ring() {
         guard !isRung.exchange(true, ordering: .acquiringAndReleasing) else { return }
-        eventLoop.execute { [self] in
-            // Before the look: what comes during it is looked at again.
-            isRung.store(false, ordering: .sequentiallyConsistent)
-            look()
-        }
+        if eventLoop.inEventLoop { wake() } else { eventLoop.execute(wake) }
     }
+
+    /// Before a look: what comes during it is looked at again.
+    func reset() { isRung.store(false, ordering: .sequentiallyConsistent) }
 }

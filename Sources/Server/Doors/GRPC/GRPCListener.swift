@@ -1,18 +1,21 @@
 package import Admission
 package import GRPCCore
-internal import GRPCNIOTransportHTTP2TransportServices
 internal import HTTPService
 public import Keyspace
 internal import NIOCore
 internal import NIOHPACK
 internal import NIOPosix
-internal import RaftHost
 internal import Wire
 
-/// A gRPC server on one address.
+/// A gRPC server on one address (decision 0043).
 public final class GRPCListener: Sendable {
-    private let server: GRPCServer<HTTP2ServerTransport.Custom<Socket>>
-    private let runner: Task<Void, any Error>
+    /// HTTP/2's own window of 64 KiB would throttle appends. A client that is gone without a word is found out.
+    private static let limits = StreamConnection.Bounds(
+        messageBytesMax: Limits.requestBytesMax, windowBytes: MemoryBudget.windowBytes, pingSeconds: 60,
+        silentSecondsMax: 80)
+
+    private let accepting: Task<Void, any Error>
+    private let routing: Task<Void, any Error>
     private let gate: ConnectionGate
     /// Where it listens, with the port that the system chose for port 0.
     public let endpoint: Address
@@ -28,124 +31,110 @@ public final class GRPCListener: Sendable {
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
         for ledger in [memory.clients, memory.peers] { ledger.showsOut { gate.showOut($0) } }
-        let desk = StreamDesk()
-        let transport = HTTP2ServerTransport.Custom(
-            listenerFactory: Socket(
-                address: try NIOCore.SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port)),
-            config: .flotilla(
-                gate: gate, memory: memory, desk: desk,
-                handler: services.lazy.compactMap { ($0 as? KvService)?.handler }.first,
-                speakers: services.compactMap { $0 as? any SpeakingService }.reduce(into: [:]) {
-                    $0.merge($1.speakers) { first, _ in first }
-                }))
-        let server = GRPCServer(
-            transport: transport, services: services, interceptors: [StreamAccountInterceptor(desk: desk)])
-        self.server = server
-        let runner = Task { try await server.serve() }
-        self.runner = runner
+        let desk = CallDesk(services, gate: gate, memory: memory)
+        let listening: NIOAsyncChannel<Void, Never>
         do {
-            guard let address = await transport.listeningAddress?.ipv4 else {
-                throw ListenError(description: "can't listen on \(endpoint)")
+            listening = try await gate.listen(
+                host: endpoint.numericHost, port: endpoint.port, group: MultiThreadedEventLoopGroup.singleton
+            ) { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    guard let number = gate.number(of: channel) else { return }
+                    try? channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
+                    try? channel.syncOptions?.setOption(.recvAllocator, value: StreamConnection.receiving)
+                    let origin = SessionOrigin(host: channel.remoteAddress?.ipAddress ?? "")
+                    // An error would end the listener.
+                    do {
+                        try StreamConnection.add(to: channel, .server { desk.receive($0, number, origin) }, Self.limits)
+                    } catch {
+                        channel.close(promise: nil)
+                    }
+                }
             }
-            self.endpoint = Address(host: endpoint.host, port: address.port)
         } catch {
-            // The address is not to be had: the serving task knows why.
-            var reason = "\(error)"
-            do { try await runner.value } catch { reason = "\(error)" }
-            throw ListenError(description: "can't listen on \(endpoint): \(reason)")
+            throw ListenError(description: "can't listen on \(endpoint): \(error)")
         }
+        accepting = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
+        routing = Task { try await GRPCServer(transport: desk.transport, router: desk.router).serve() }
+        self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
     }
 
-    /// Ends open calls and stops listening.
+    /// Stops listening and ends open calls: streams of peers and clients have no natural end.
     public func stop() async {
-        server.beginGracefulShutdown()
-        // Streams of peers and clients have no natural end.
-        runner.cancel()
-        // gRPC waits for calls that it hasn't heard of (`CallHandler`), and some may never end.
-        let impatience = Alarm.ring(at: HostClock.monotonic() + 1_000) { [gate] in gate.close() }
-        _ = try? await runner.value
-        impatience?.cancel()
+        accepting.cancel()
+        _ = try? await accepting.value
+        await gate.closeAndWait()
+        routing.cancel()
+        _ = try? await routing.value
     }
 }
 
-/// As a lone listener of gRPC's own would be, which brings TLS along (docs/adr/0037-grpc-over-sockets-of-our-own.md).
-private struct Socket: HTTP2ServerTransport.ListenerFactory {
-    let address: NIOCore.SocketAddress
-    var eventLoopGroup: any EventLoopGroup { MultiThreadedEventLoopGroup.singleton }
-
-    func makeListeningChannel(
-        listenerConfigurator: HTTP2ServerTransport.ListenerConfigurator,
-        connectionConfigurator: HTTP2ServerTransport.ConnectionConfigurator
-    ) async throws -> NIOAsyncChannel<HTTP2ServerTransport.ConnectionConfigurator.ConnectionChannel, Never> {
-        try await ServerBootstrap(group: eventLoopGroup)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { listenerConfigurator.configure(channel: $0) }
-            .bind(to: address) { connectionConfigurator.configure(channel: $0, tls: .none) }
+/// Finds who serves a call.
+private final class CallDesk: Sendable {
+    private struct Route {
+        var ledger: MemoryLedger
+        var make: @Sendable (StreamAccount, SessionOrigin, _ timeout: String?) -> StreamCall
     }
-}
 
-extension HTTP2ServerTransport.Custom<Socket>.Config {
-    /// A client that is gone without a word is found out, and one that has asked nothing for long makes room; it comes
-    /// back by itself when it has something to ask.
-    private static var pingAfter: Duration { .seconds(60) }
-    private static var pingTimeout: Duration { .seconds(20) }
-    private static var idleMax: Duration { .seconds(600) }
-    private static var graceMax: Duration { .seconds(30) }
-    /// Calls of one connection at once; more wait at the client.
-    private static var streamsMax: Int { 1_024 }
+    let transport = RouterTransport()
+    let router: RPCRouter<RouterTransport>
+    private let routes: [String: Route]
+    private let gate: ConnectionGate
 
-    fileprivate static func flotilla(
-        gate: ConnectionGate, memory: MemoryBudget, desk: StreamDesk, handler: (any KvHandler)?,
-        speakers: [String: SpeakingService.MakeSpeaker]
-    ) -> Self {
-        var config = defaults
-        config.http2.maxFrameSize = 1 << 18
-        // The default of 64 KiB throttles appends; what is granted must be held, for each stream.
-        config.http2.targetWindowSize = MemoryBudget.windowBytes
-        config.http2.maxConcurrentStreams = streamsMax
-        config.rpc.maxRequestPayloadSize = Limits.requestBytesMax
-        // Answers are gathered in outboxes; a flush that waits for more would only come later.
-        config.connection.flushCoalescing = nil
-        config.connection.maxIdleTime = idleMax
-        config.connection.maxGraceTime = graceMax
-        config.connection.keepalive.time = pingAfter
-        config.connection.keepalive.timeout = pingTimeout
-        config.connection.keepalive.clientBehavior.minPingIntervalWithoutCalls = .seconds(5)
-        config.connection.keepalive.clientBehavior.allowWithoutCalls = true
-        // The only hooks that the transport has at a listener and at a stream.
-        config.channelDebuggingCallbacks.onBindTCPListener = { listener in
-            listener.eventLoop.makeCompletedFuture {
-                // Before those of the transport: what isn't let in is none of their business.
-                try listener.pipeline.syncOperations.addHandler(AcceptHandler(gate: gate), position: .first)
+    init(_ services: [any RegistrableRPCService], gate: ConnectionGate, memory: MemoryBudget) {
+        var router = RPCRouter<RouterTransport>()
+        var routes: [String: Route] = [:]
+        for service in services { service.registerMethods(with: &router) }
+        for method in router.methods {
+            routes["/" + method.fullyQualifiedMethod] = Route(ledger: memory.peers) { [transport] account, _, timeout in
+                let metadata: Metadata = timeout.map { ["grpc-timeout": .string($0)] } ?? [:]
+                return StreamCall(RoutedCall(method, metadata, transport, account), budget: account, greets: false)
             }
         }
-        config.channelDebuggingCallbacks.onAcceptHTTP2Stream = { stream in
-            stream.eventLoop.makeCompletedFuture {
-                guard let number = stream.parent.flatMap({ gate.number(of: $0) }) else { return }
-                gate.begin(number)
-                stream.closeFuture.whenComplete { _ in gate.end(number) }
-                let meter = StreamMeter(
-                    budget: memory, desk: desk, holder: number, messageBytesMax: Limits.requestBytesMax)
-                let origin = SessionOrigin(host: stream.parent?.remoteAddress?.ipAddress ?? "")
-                let account = { @Sendable (headers: HPACKHeaders) in
-                    headers.first(name: StreamDesk.field).flatMap { UInt64($0) }.flatMap { desk.account($0) }
+        for service in services {
+            for (path, make) in (service as? any SpeakingService)?.calls ?? [:] {
+                routes[path] = Route(ledger: service is KvService ? memory.clients : memory.peers) {
+                    account, origin, _ in
+                    make(account, origin)
                 }
-                // Behind the meter, which opens the account.
-                let pipe = MessagePipe(.server, messageBytesMax: Limits.requestBytesMax) { headers in
-                    guard let speaker = speakers[headers.first(name: ":path") ?? ""], headers.arePlain,
-                        let account = account(headers)
-                    else { return nil }
-                    account.speaker = speaker(account, origin)
-                    return account.speaker
-                }
-                try stream.pipeline.syncOperations.addHandler(pipe, position: .first)
-                if let handler {
-                    try stream.pipeline.syncOperations.addHandler(
-                        CallHandler(handler, from: origin, account: account), position: .first)
-                }
-                try stream.pipeline.syncOperations.addHandler(meter, position: .first)
             }
         }
-        return config
+        (self.router, self.routes, self.gate) = (router, routes, gate)
+    }
+
+    func receive(
+        _ headers: HPACKHeaders, _ connection: ConnectionTable.Number, _ origin: SessionOrigin
+    ) -> StreamConnection.Reception {
+        func refused(_ error: RPCError) -> StreamConnection.Reception {
+            .refused(.trailers(.failed(error), isAlone: true))
+        }
+        var (path, isPost, isGRPC, isPlain) = ("", false, false, true)
+        var timeout: String?
+        // HTTP/2 has no capitals in names.
+        for (name, value, _) in headers {
+            switch name {
+            case ":path": path = value
+            case ":method": isPost = value == "POST"
+            case "content-type": isGRPC = value == "application/grpc" || value == "application/grpc+proto"
+            case "grpc-encoding": isPlain = isPlain && value == "identity"
+            case "grpc-timeout": timeout = value
+            default: break
+            }
+        }
+        guard isGRPC else { return .refused([":status": "415"]) }
+        guard isPost else { return refused(RPCError(code: .invalidArgument, message: "a call's method is POST")) }
+        guard isPlain else {
+            return refused(
+                RPCError(
+                    code: .unimplemented, message: "compressed messages aren't taken; send them as they are",
+                    metadata: ["grpc-accept-encoding": "identity"]))
+        }
+        guard let route = routes[path] else {
+            let name = String(decoding: path.utf8.prefix(128), as: UTF8.self)
+            return refused(RPCError(code: .unimplemented, message: "this node doesn't serve \(name)"))
+        }
+        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate) else {
+            return refused(.noMemory)
+        }
+        return .served(route.make(account, origin, timeout))
     }
 }

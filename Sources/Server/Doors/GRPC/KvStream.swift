@@ -6,7 +6,7 @@ internal import Keyspace
 internal import Synchronization
 internal import Wire
 
-/// One session of the Kv service: its requests and answers go past gRPC (`MessagePipe`). It is read on while what it owes
+/// One session of the Kv service. It is read on while what it owes
 /// its client is bearable.
 final class KvStream: StreamSpeaker, ResponseSink {
     private struct State {
@@ -30,7 +30,6 @@ final class KvStream: StreamSpeaker, ResponseSink {
         var window: MemoryLease?
         var isHeld = false
         var bell: StreamBell?
-        var waiter: CheckedContinuation<Void, Never>?
 
         var isBearable: Bool {
             isAbandoned
@@ -38,20 +37,13 @@ final class KvStream: StreamSpeaker, ResponseSink {
                     && serving < KvService.servingBytesMax
         }
 
-        var isSettled: Bool { isAbandoned || isFinal && owed <= 0 }
+        var isSettled: Bool { isFinal && owed <= 0 }
 
-        /// Who must hear of a change, outside of the lock.
-        mutating func news() -> (bell: StreamBell?, waiter: CheckedContinuation<Void, Never>?) {
-            var news: (bell: StreamBell?, waiter: CheckedContinuation<Void, Never>?)
-            if isHeld, isBearable {
-                isHeld = false
-                news.bell = bell
-            }
-            if isSettled {
-                news.waiter = waiter
-                waiter = nil
-            }
-            return news
+        /// Whether the stream must hear of a change.
+        mutating func hasNews() -> Bool {
+            guard isHeld, isBearable else { return isSettled }
+            (isHeld, window) = (false, nil)
+            return true
         }
     }
 
@@ -71,12 +63,10 @@ final class KvStream: StreamSpeaker, ResponseSink {
     }
 
     private func change(_ body: (inout State) -> Void) {
-        let news = state.withLock { state in
+        state.withLock { state in
             body(&state)
-            return state.news()
-        }
-        news.bell?.ring()
-        news.waiter?.resume()
+            return state.hasNews() ? state.bell : nil
+        }?.ring()
     }
 
     // MARK: - Requests
@@ -100,7 +90,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
         handler.handle(frame.requests.map { $0.from(origin) }, reply: reply)
     }
 
-    func failed(_ error: any Error) { change { $0.failure = RPCError(refusing: error) } }
+    /// What is owed is still sent.
+    func heardAll(_ failure: RPCError?) { change { ($0.isFinal, $0.failure) = (true, failure) } }
 
     var listens: Bool {
         state.withLock { state in
@@ -162,10 +153,10 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     // MARK: - The end
 
-    func end() { abandon() }
+    var status: CallStatus? { state.withLock { $0.isSettled ? CallStatus($0.failure) : nil } }
 
     /// The stream is broken, or its call over: nobody can be answered any more.
-    func abandon() {
+    func end() {
         change { state in
             state.isAbandoned = true
             (state.answers, state.bytes) = ([], 0)
@@ -173,23 +164,6 @@ final class KvStream: StreamSpeaker, ResponseSink {
             state.window = nil
             state.bell = nil
         }
-    }
-
-    /// The client has ended its side: returns once all that is owed has been sent, or can't be any more.
-    func settle() async throws {
-        change { $0.isFinal = true }
-        await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                let isSettled = state.withLock { state in
-                    if !state.isSettled { state.waiter = continuation }
-                    return state.isSettled
-                }
-                if isSettled { continuation.resume() }
-            }
-        } onCancel: {
-            abandon()
-        }
-        if let failure = state.withLock({ $0.failure }) { throw failure }
     }
 
     /// The bytes of one frame of requests, which are held until the last of its answers is there: whoever still owes one has

@@ -29,13 +29,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         request: RPCAsyncSequence<Flotilla_V1_RaftFrame, any Error>,
         response: RPCWriter<Flotilla_V1_RaftAcknowledgement>, context: ServerContext
     ) async throws {
-        // Messages go past gRPC (`RaftStream`): what comes this way is the end of the other side.
-        let stream = StreamAccount.current?.speaker as? RaftStream<Machine>
-        for try await _ in request {}
-        if let failure = stream?.failure { throw failure }
+        throw RPCError(
+            code: .internalError, message: "Raft's messages are taken on the event loop, and never come here")
     }
-
-    static var raftPath: String { "/flotilla.v1.Peer/Raft" }
 
     func identify(
         request: Flotilla_V1_IdentifyRequest, context: ServerContext

@@ -11,7 +11,8 @@ final class RaftStream<Machine: StateMachine>: StreamSpeaker {
         var unpacker = EnvelopeUnpacker()
         /// Pieces are held until their message is whole.
         var leases: [MemoryLease] = []
-        var failure: RPCError?
+        var status: CallStatus?
+        var bell: StreamBell?
         var sender: ReplicaID?
     }
 
@@ -24,10 +25,9 @@ final class RaftStream<Machine: StateMachine>: StreamSpeaker {
         self.account = account
     }
 
-    /// Why nothing more is heard.
-    var failure: RPCError? { state.withLock { $0.failure } }
+    var status: CallStatus? { state.withLock { $0.status } }
 
-    func begin(_ bell: StreamBell) {}
+    func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
         let lease = account.takeMessage()
@@ -55,14 +55,18 @@ final class RaftStream<Machine: StateMachine>: StreamSpeaker {
         }
     }
 
-    func failed(_ error: any Error) { state.withLock { $0.failure = RPCError(refusing: error) } }
+    func heardAll(_ failure: RPCError?) {
+        state.withLock { state in
+            state.status = CallStatus(failure)
+            return state.bell
+        }?.ring()
+    }
 
-    var listens: Bool { true }
     func speak(into message: inout ByteWriter) -> Bool { false }
 
     func end() {
         let sender = state.withLock { state in
-            state.leases = []
+            (state.leases, state.bell) = ([], nil)
             return state.sender
         }
         if let sender { node.lostTouch(with: sender) }

@@ -1,45 +1,25 @@
-internal import GRPCCore
 internal import Keyspace
-internal import NIOHPACK
 internal import Wire
 
-/// A service the messages of some of whose streams go past gRPC.
+/// A service some of whose calls are served on the event loop; grpc-swift never hears of them.
 protocol SpeakingService {
-    typealias MakeSpeaker = @Sendable (StreamAccount, SessionOrigin) -> any StreamSpeaker
+    typealias MakeCall = @Sendable (StreamAccount, SessionOrigin) -> StreamCall
 
-    /// Who speaks over a stream, by the path of its call.
-    var speakers: [String: MakeSpeaker] { get }
+    /// By their paths.
+    var calls: [String: MakeCall] { get }
 }
 
 extension KvService: SpeakingService {
-    var speakers: [String: MakeSpeaker] {
-        [Self.sessionPath: { [handler] account, origin in KvStream(handler, account, from: origin) }]
+    var calls: [String: MakeCall] {
+        [
+            CallPath.session: { [handler] in StreamCall(KvStream(handler, $0, from: $1), budget: $0, greets: true) },
+            CallPath.call: { [handler] in StreamCall(KvUnaryCall(handler, $0, from: $1), budget: $0, greets: false) },
+        ]
     }
 }
 
 extension PeerService: SpeakingService {
-    var speakers: [String: MakeSpeaker] {
-        [Self.raftPath: { [node] account, _ in RaftStream(node, account) }]
+    var calls: [String: MakeCall] {
+        [CallPath.raft: { [node] account, _ in StreamCall(RaftStream(node, account), budget: account, greets: true) }]
     }
-}
-
-extension RPCError {
-    /// What gRPC itself says of such messages.
-    init(refusing error: any Error) {
-        switch error {
-        case let error as RPCError: self = error
-        case MessageRefusal.compressed:
-            self.init(code: .internalError, message: "a message is compressed, and its stream has no encoding")
-        case MessageRefusal.tooLong(let bytes):
-            self.init(
-                code: .resourceExhausted,
-                message: "a message has \(bytes) bytes; at most \(Limits.requestBytesMax) are taken")
-        default: self.init(code: .invalidArgument, message: "\(error)")
-        }
-    }
-}
-
-extension HPACKHeaders {
-    /// Messages come as they are. (gRPC refuses others.)
-    var arePlain: Bool { self["grpc-encoding"].allSatisfy { $0 == "identity" } }
 }

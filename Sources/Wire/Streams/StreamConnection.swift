@@ -1,0 +1,260 @@
+internal import Bytes
+package import NIOCore
+package import NIOHPACK
+package import NIOHTTP2
+
+/// Who speaks over a stream, and on which terms.
+package struct StreamCall {
+    let speaker: any StreamSpeaker
+    let budget: (any StreamBudget)?
+    let greets: Bool
+
+    /// - Parameter greets: headers are sent at once, and not with the first message.
+    package init(_ speaker: any StreamSpeaker, budget: (any StreamBudget)? = nil, greets: Bool) {
+        self.speaker = speaker
+        self.budget = budget
+        self.greets = greets
+    }
+}
+
+/// gRPC over the frames of one HTTP/2 connection, without a channel, a task or a sequence for a stream (decision 0043).
+///
+/// Frames, their compression, the states of streams and what may be sent are `NIOHTTP2Handler`'s, which stands before it. That calls
+/// back from within writes; so whatever happens only makes a stream due, and `work` writes for all of them, with one flush. Of its
+/// event loop alone.
+package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable {
+    package typealias InboundIn = HTTP2Frame
+    package typealias OutboundIn = HTTP2Frame
+    package typealias OutboundOut = HTTP2Frame
+
+    package enum Reception {
+        case served(StreamCall)
+        /// All that is answered.
+        case refused(HPACKHeaders)
+    }
+
+    package enum Side {
+        /// Makes one call, once the server has said its first word; the connection ends with it.
+        case client(HPACKHeaders, any StreamSpeaker)
+        case server((HPACKHeaders) -> Reception)
+    }
+
+    package struct Bounds: Sendable {
+        let messageBytesMax: Int
+        /// What a stream may bring that isn't read.
+        let windowBytes: Int
+        /// After so long a silence the other side is asked, and after so long one it is taken to be gone.
+        let pingSeconds: Int
+        let silentSecondsMax: Int
+
+        package init(messageBytesMax: Int, windowBytes: Int, pingSeconds: Int, silentSecondsMax: Int) {
+            self.messageBytesMax = messageBytesMax
+            self.windowBytes = windowBytes
+            self.pingSeconds = pingSeconds
+            self.silentSecondsMax = silentSecondsMax
+        }
+    }
+
+    /// Time passes in such steps. They are counted: a process that was paused blames nobody else for it.
+    private static let stepSeconds = 5
+    /// A client that has asked nothing for so long makes room; it comes back by itself.
+    private static let idleSecondsMax = 600
+    /// Calls at once; more wait at the client.
+    private static let streamsMax = 1_024
+    private static let frameBytesMax = 256 << 10
+    /// A read that fills its buffer is followed by another one, and heartbeats would have shrunk it to nothing.
+    package static var receiving: AdaptiveRecvByteBufferAllocator {
+        AdaptiveRecvByteBufferAllocator(minimum: 8 << 10, initial: 8 << 10, maximum: frameBytesMax)
+    }
+
+    let limits: Bounds
+    private let side: Side
+    private var context: ChannelHandlerContext?
+    private var streams: [HTTP2StreamID: MessageStream] = [:]
+    private var due: [MessageStream] = []
+    /// Streams that are refused, and have not been told.
+    private var refusals: [HTTP2StreamID: HPACKHeaders] = [:]
+    private var writer = ByteWriter()
+    /// What the other side may still send, over all streams.
+    private var window = 65_535
+    private var willWork = false
+    private var hasWritten = false
+    private var isReadHeld = false
+    private var isGreeted = false
+    /// The client has been told to make no more calls here.
+    private var isLeaving = false
+    private var timer: Scheduled<Void>?
+    private var silentSeconds = 0
+    private var idleSeconds = 0
+
+    var serves: Bool { if case .server = side { true } else { false } }
+
+    private init(_ side: Side, _ limits: Bounds) {
+        self.side = side
+        self.limits = limits
+    }
+
+    /// Sets a channel up, on its event loop and before it is active.
+    package static func add(to channel: any Channel, _ side: Side, _ limits: Bounds) throws {
+        let connection = StreamConnection(side, limits)
+        let settings = [
+            HTTP2Setting(parameter: .initialWindowSize, value: limits.windowBytes),
+            HTTP2Setting(parameter: .maxFrameSize, value: frameBytesMax),
+            HTTP2Setting(parameter: .maxHeaderListSize, value: HPACKDecoder.defaultMaxHeaderListSize),
+            connection.serves
+                ? HTTP2Setting(parameter: .maxConcurrentStreams, value: streamsMax)
+                : HTTP2Setting(parameter: .enablePush, value: 0),
+        ]
+        try channel.pipeline.syncOperations.addHandlers(
+            NIOHTTP2Handler(mode: connection.serves ? .server : .client, initialSettings: settings), connection)
+    }
+
+    // MARK: - Life
+
+    package func channelActive(context: ChannelHandlerContext) {
+        self.context = context
+        setTimer(context)
+    }
+
+    package func channelInactive(context: ChannelHandlerContext) {
+        self.context = nil
+        timer.take()?.cancel()
+        (due, refusals) = ([], [:])
+        for stream in exchange(&streams, with: [:]).values { stream.closed() }
+    }
+
+    package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        // Of a write to a stream that has just ended.
+        if !(error is NIOHTTP2Errors.StreamError) { context.close(promise: nil) }
+    }
+
+    private func setTimer(_ context: ChannelHandlerContext) {
+        timer = context.eventLoop.scheduleTask(in: .seconds(Int64(Self.stepSeconds))) { [self] in
+            if let context = self.context { step(context) }
+        }
+    }
+
+    private func step(_ context: ChannelHandlerContext) {
+        silentSeconds += Self.stepSeconds
+        idleSeconds = streams.isEmpty ? idleSeconds + Self.stepSeconds : 0
+        // A server that has taken a connection and says nothing hangs.
+        guard isGreeted || serves, silentSeconds < limits.silentSecondsMax, !isLeaving || !streams.isEmpty else {
+            return context.close(promise: nil)
+        }
+        setTimer(context)
+        if silentSeconds == limits.pingSeconds { write(.ping(HTTP2PingData(), ack: false), context) }
+        if idleSeconds >= Self.idleSecondsMax {
+            isLeaving = true
+            // Calls that are on their way are still served.
+            write(.goAway(lastStreamID: .maxID, errorCode: .noError, opaqueData: nil), context)
+        }
+        if serves { for stream in streams.values { stream.pass(seconds: Self.stepSeconds) } }
+        workSoon()
+    }
+
+    // MARK: - In
+
+    package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.context != nil else { return }
+        let frame = Self.unwrapInboundIn(data)
+        switch frame.payload {
+        case .data(let data): streams[frame.streamID]?.received(data)
+        case .headers(let head):
+            if case .server(let receive) = side, streams[frame.streamID] == nil, refusals[frame.streamID] == nil {
+                idleSeconds = 0
+                switch receive(head.headers) {
+                case .served(let call): open(frame.streamID, head: .response, call, context)
+                case .refused(let headers):
+                    refusals[frame.streamID] = headers
+                    workSoon()
+                }
+            }
+            if head.endStream { streams[frame.streamID]?.otherEnded() }
+        case .settings(.settings) where !isGreeted:
+            isGreeted = true
+            workSoon()
+            if case .client(let head, let speaker) = side {
+                open(1, head: head, StreamCall(speaker, greets: true), context)
+            }
+        default: break
+        }
+    }
+
+    package func channelReadComplete(context: ChannelHandlerContext) { silentSeconds = 0 }
+
+    private func open(_ id: HTTP2StreamID, head: HPACKHeaders, _ call: StreamCall, _ context: ChannelHandlerContext) {
+        let stream = MessageStream(id, of: self, head: head, call)
+        streams[id] = stream
+        stream.begin(on: context.eventLoop)
+        if call.greets { wake(stream) }
+    }
+
+    package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        // There are several for each frame, and a cast that fails takes long.
+        let kind = type(of: event)
+        if kind == NIOHTTP2WindowUpdatedEvent.self, let update = event as? NIOHTTP2WindowUpdatedEvent {
+            guard update.streamID == .rootStream, let size = update.inboundWindowSize else { return }
+            window = size
+            if window <= limits.windowBytes / 2 { workSoon() }
+        } else if kind == StreamClosedEvent.self, let end = event as? StreamClosedEvent {
+            refusals[end.streamID] = nil
+            streams.removeValue(forKey: end.streamID)?.closed()
+            if !serves { context.eventLoop.execute { [self] in self.context?.close(promise: nil) } }
+        }
+    }
+
+    /// No window holds headers back: a client that takes nothing could have any number of them pile up.
+    package func read(context: ChannelHandlerContext) {
+        isReadHeld = serves && !context.channel.isWritable
+        if !isReadHeld { context.read() }
+    }
+
+    package func channelWritabilityChanged(context: ChannelHandlerContext) {
+        // Also if the room is used up again by now: the client takes what it is sent.
+        if exchange(&isReadHeld, with: false) { context.read() }
+    }
+
+    // MARK: - Out
+
+    func wake(_ stream: MessageStream) {
+        guard context != nil, !exchange(&stream.isDue, with: true) else { return }
+        due.append(stream)
+        workSoon()
+    }
+
+    private func workSoon() {
+        guard !exchange(&willWork, with: true) else { return }
+        context?.eventLoop.execute { [self] in if let context { work(context) } }
+    }
+
+    private func work(_ context: ChannelHandlerContext) {
+        willWork = false
+        // Streams hold their senders back, each by itself; the connection never does.
+        if isGreeted, window <= limits.windowBytes / 2 {
+            let more = limits.windowBytes - exchange(&window, with: limits.windowBytes)
+            write(.windowUpdate(windowSizeIncrement: more), context)
+        }
+        while let (id, refusal) = refusals.first {
+            write(HTTP2Frame(streamID: id, payload: .headers(.init(headers: refusal, endStream: true))), context)
+            // Unless that has closed it, the client is still sending.
+            if refusals.removeValue(forKey: id) != nil {
+                write(HTTP2Frame(streamID: id, payload: .rstStream(.noError)), context)
+            }
+        }
+        for stream in exchange(&due, with: []) {
+            stream.isDue = false
+            stream.look(context, &writer)
+        }
+        if writer.bytes.capacity > Self.frameBytesMax { writer = ByteWriter() }
+        if exchange(&hasWritten, with: false) { context.flush() }
+    }
+
+    private func write(_ payload: HTTP2Frame.FramePayload, _ context: ChannelHandlerContext) {
+        write(HTTP2Frame(streamID: .rootStream, payload: payload), context)
+    }
+
+    func write(_ frame: HTTP2Frame, _ context: ChannelHandlerContext, _ promise: EventLoopPromise<Void>? = nil) {
+        hasWritten = true
+        context.write(Self.wrapOutboundOut(frame), promise: promise)
+    }
+}
