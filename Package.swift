@@ -63,6 +63,8 @@ var targets: [Target] = [
     .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
     .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
     .target(name: "CChecksum"),
+    // What RocksDB keeps its newest rows in.
+    .target(name: "CMemtable", linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
     // What the programs have before their first line: memory from jemalloc, and a stack if they crash.
     .target(name: "CProcess", linkerSettings: [.linkedLibrary("jemalloc", .when(platforms: [.linux]))]),
 
@@ -86,6 +88,7 @@ var targets: [Target] = [
         name: "Engines",
         dependencies: [
             "CChecksum",
+            .target(name: "CMemtable", condition: .when(traits: ["RocksDB"])),
             .target(name: "CRocksDB", condition: .when(traits: ["RocksDB"])),
             .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
             .target(name: "CSQLite", condition: .when(traits: ["SQLite"])),
@@ -335,5 +338,6 @@ let package = Package(
         .default(enabledTraits: ["RocksDB", "LMDB", "SQLite"]),
     ],
     dependencies: dependencies,
-    targets: targets
+    targets: targets,
+    cxxLanguageStandard: .cxx17
 )

@@ -48,7 +48,7 @@ package func removeTree(_ path: String, itself: Bool) {
 }
 
 /// A new, empty directory for what nobody needs after this process.
-func makeScratchDirectory() throws(EngineError) -> String {
+package func makeScratchDirectory() throws(EngineError) -> String {
     let base = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
     var template = Array("\(base)/flotilla-XXXXXX".utf8CString)
     guard mkdtemp(&template) != nil else { throw ioError("creating a directory in \(base)") }

@@ -9,7 +9,7 @@ internal import CChecksum
 package struct RowCache: Sendable {
     /// Of key and value. What is longer costs more to send than to find.
     package static let rowBytesMax = 2 << 10
-    private static let ways = 8
+    private static let ways = 16
     /// What two arrays take beside their bytes.
     private static let rowOverhead = 80
 
@@ -24,7 +24,7 @@ package struct RowCache: Sendable {
     private struct RowSet: Sendable {
         var changedBy: UInt64
         /// Part of each row's hash, so that other rows needn't be looked at; 0: there is none.
-        var tags = SIMD8<UInt8>.zero
+        var tags = SIMD16<UInt16>.zero
     }
 
     private let bytesMax: Int
@@ -45,17 +45,17 @@ package struct RowCache: Sendable {
         self.seed = seed
     }
 
-    private func place(_ family: FamilyID, _ key: UnsafeRawBufferPointer) -> (set: Int, tag: UInt8) {
+    private func place(_ family: FamilyID, _ key: UnsafeRawBufferPointer) -> (set: Int, tag: UInt16) {
         let hash = flotilla_hash128(key.baseAddress, key.count, seed &+ family.rawValue)
         let set = hash.low.multipliedFullWidth(by: UInt64(sets.count)).high
-        return (Int(set), max(1, UInt8(truncatingIfNeeded: hash.high)))
+        return (Int(set), max(1, UInt16(truncatingIfNeeded: hash.high)))
     }
 
     /// A set has a tag once.
-    private func slot(_ set: Int, _ tag: UInt8) -> Int? {
+    private func slot(_ set: Int, _ tag: UInt16) -> Int? {
         let tags = sets[set].tags
-        for way in 0..<Self.ways where tags[way] == tag { return set * Self.ways + way }
-        return nil
+        return withUnsafeBytes(of: tags) { $0.assumingMemoryBound(to: UInt16.self).firstIndex(of: tag) }
+            .map { set * Self.ways + $0 }
     }
 
     // MARK: - Readers

@@ -5,7 +5,25 @@ public import Keyspace
 /// out what it asks for.
 public struct Conversation: Sendable {
     /// A transaction that is read back command by command.
-    public typealias Reading = @Sendable (KvOutcome) -> RESPValue
+    public struct Reading: Sendable {
+        private enum Form {
+            case command(Command.Reading)
+            case whole(@Sendable (KvOutcome) -> RESPValue)
+        }
+
+        private let form: Form
+
+        /// Most are such, and take no memory.
+        fileprivate init(of command: @escaping Command.Reading) { form = .command(command) }
+        fileprivate init(_ whole: @escaping @Sendable (KvOutcome) -> RESPValue) { form = .whole(whole) }
+
+        public func callAsFunction(_ outcome: KvOutcome) -> RESPValue {
+            switch form {
+            case .command(let reading): reading(outcome.answers[...], outcome.time)
+            case .whole(let reading): reading(outcome)
+            }
+        }
+    }
 
     public enum Turn: Sendable {
         case say(RESPValue)
@@ -47,6 +65,14 @@ public struct Conversation: Sendable {
         var isBroken = false
     }
 
+    /// A class: a command is much to copy.
+    private final class Lookup: Sendable {
+        let word: [UInt8]
+        let command: Command
+
+        init(_ word: [UInt8], _ command: Command) { (self.word, self.command) = (word, command) }
+    }
+
     public let id: Int64
     /// `nil`: nobody is asked.
     private let password: [UInt8]?
@@ -62,7 +88,7 @@ public struct Conversation: Sendable {
     /// This command says itself whether it is answered.
     private var decidesReplies = false
     /// The last command that was looked up: mostly the next one is the same.
-    private var latest: (word: [UInt8], name: String, command: Command)?
+    private var latest: Lookup?
     /// Of the next command, if it writes.
     private var stamp: SessionStamp?
     /// This command has said it.
@@ -101,35 +127,36 @@ public struct Conversation: Sendable {
     }
 
     private mutating func understand(_ words: [[UInt8]]) -> Turn {
-        var command: Command
-        let name: String
+        var known: Lookup
         if let latest, latest.word == words[0] {
-            (name, command) = (latest.name, latest.command)
+            known = latest
         } else {
-            name = Arguments.word(words[0]).lowercased()
+            let name = Arguments.word(words[0]).lowercased()
             // Somebody has a browser ask this port: what follows must not be taken for commands.
             if name == "post" || name == "host:" { return .end(nil) }
             guard let found = Command.all[name] else { return refuse(Self.unknown(words)) }
-            command = found
-            latest = (words[0], name, command)
+            known = Lookup(words[0], found)
+            latest = known
         }
         var names = 1
-        if !command.subcommands.isEmpty, words.count > 1 {
-            guard let found = command.subcommands[Arguments.word(words[1])] else {
+        if !known.command.subcommands.isEmpty, words.count > 1 {
+            guard let found = known.command.subcommands[Arguments.word(words[1])] else {
                 return refuse(
-                    .error("ERR unknown subcommand '\(Self.text(words[1], 128))'. Try \(name.uppercased()) HELP."))
+                    .error("ERR unknown subcommand '\(Self.text(words[1], 128))'. Try \(known.command.title) HELP."))
             }
-            (command, names) = (found, 2)
+            (known, names) = (Lookup(words[1], found), 2)
         }
-        lastCommand = command.name
-        guard command.takes(words.count) else {
+        lastCommand = known.command.name
+        guard known.command.takes(words.count) else {
             // Whoever says `EXEC` wrongly has ended the transaction all the same.
-            guard command.name == "exec" else { return refuse(command.wrongCount) }
+            guard known.command.name == "exec" else { return refuse(known.command.wrongCount) }
             (transaction, guards) = (nil, [])
             return .say(
                 .error("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"))
         }
-        if !isKnown, !command.flags.contains("no_auth") { return refuse(.error("NOAUTH Authentication required.")) }
+        if !isKnown, !known.command.flags.contains("no_auth") {
+            return refuse(.error("NOAUTH Authentication required."))
+        }
         // Where a command has several values, none is written if one can't be.
         guard words.allSatisfy({ $0.count <= Limits.valueBytesMax }) else {
             return refuse(Command.refusal(.tooLong))
@@ -137,7 +164,7 @@ public struct Conversation: Sendable {
         var arguments = Arguments(words, from: names)
         let request: Command.Request
         do throws(CommandError) {
-            request = try command.make(&arguments)
+            request = try known.command.make(&arguments)
         } catch {
             // As Redis does: what is wrong with a queued command is said when it would be carried out.
             return transaction == nil ? .say(.error(error.text)) : queue(.error(error.text))
@@ -147,7 +174,7 @@ public struct Conversation: Sendable {
                 switch turn {
                 case .clientID: return queue(.integer(id))
                 case .name: return queue(self.name.isEmpty ? .null : .bytes(self.name))
-                default: return refuse(.error("ERR \(command.title) is not taken in a transaction"))
+                default: return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
                 }
             }
             return take(turn)
@@ -156,7 +183,7 @@ public struct Conversation: Sendable {
             switch request {
             case .say(let answer): return queue(answer)
             case .take(_, isAllOrNothing: true, _), .ask:
-                return refuse(.error("ERR \(command.title) is not taken in a transaction"))
+                return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
             case .take(let steps, _, let reading):
                 guard Self.areOfOneSlot(steps) else { return refuse(Self.crossSlot) }
                 return queue(steps, reading)
@@ -168,9 +195,9 @@ public struct Conversation: Sendable {
         case .ask(let question): return .ask(question)
         case .turn: return .silence
         case .take(let steps, let isAllOrNothing, let reading):
-            let answer: Reading = { reading($0.answers[...], $0.time) }
+            let answer = Reading(of: reading)
             guard Self.areOfOneSlot(steps) else {
-                guard isProxied, command.mayScatter else { return .say(Self.crossSlot) }
+                guard isProxied, known.command.mayScatter else { return .say(Self.crossSlot) }
                 guard stamp == nil else { return .say(.error("ERR a write with a number has keys of one slot")) }
                 return Self.scatter(steps, answer)
             }
@@ -178,11 +205,11 @@ public struct Conversation: Sendable {
         }
     }
 
-    private mutating func take(_ transaction: KvTransaction, _ reading: @escaping Reading) -> Turn {
+    private mutating func take(_ transaction: KvTransaction, _ reading: Reading) -> Turn {
         .take(transaction, transaction.isRead ? nil : stamp, reading)
     }
 
-    private static func scatter(_ steps: [KeyStep], _ reading: @escaping Reading) -> Turn {
+    private static func scatter(_ steps: [KeyStep], _ reading: Reading) -> Turn {
         var places: [Int: [Int]] = [:]
         for (place, step) in steps.enumerated() { places[Slot.of(step.key), default: []].append(place) }
         let parts = places.sorted { $0.key < $1.key }.map { _, places in
@@ -387,7 +414,7 @@ public struct Conversation: Sendable {
             return .say(.error("EXECABORT Transaction discarded because of previous errors."))
         }
         let commands = open.commands
-        let reading: Reading = { outcome in
+        let reading = Reading { outcome in
             var place = 0
             return .array(
                 commands.map { command in
@@ -404,7 +431,7 @@ public struct Conversation: Sendable {
             return .say(Self.crossSlot)
         }
         let steps = open.steps.isEmpty ? [first] : open.steps
-        return take(KvTransaction(steps, guards: guards)) { $0.answers.isEmpty ? .nullArray : reading($0) }
+        return take(KvTransaction(steps, guards: guards), Reading { $0.answers.isEmpty ? .nullArray : reading($0) })
     }
 
     /// What the keys of `Turn.watch` have.

@@ -22,6 +22,8 @@ public struct ClientRead: Sendable {
 final class ReadDesk: Sendable {
     /// Rows that are read from memory in one go: others wait for that thread.
     private static let quickRowsMax = 8_192
+    /// Readers wait while the cache goes through a batch. For a longer one it is emptied instead.
+    private static let operationsMax = 32_768
 
     private let engine: any StorageEngine
     private let log: FamilyID
@@ -38,13 +40,21 @@ final class ReadDesk: Sendable {
 
     /// Whatever changes rows that clients read goes through here, one write at a time.
     func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
+        if batch.count > Self.operationsMax { forget() }
         cache.withLock { $0.beginWrite(batch, but: log) }
         defer { cache.withLock { $0.endWrite() } }
         try engine.write(batch, durability: durability)
     }
 
-    /// Nobody will read here for a while.
-    func forget() { cache.withLock { $0.removeAll() } }
+    /// Empties the cache.
+    func forget() {
+        let old = cache.withLock { cache in
+            defer { cache.removeAll() }
+            return cache
+        }
+        // Its rows are freed without the lock.
+        withExtendedLifetime(old) {}
+    }
 
     /// Reads of clients; one call at a time. Never waits for the disk.
     func answer(_ reads: [ClientRead]) {

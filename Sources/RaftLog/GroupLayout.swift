@@ -41,15 +41,22 @@ public struct GroupLayout: Sendable, Equatable {
     /// An entry as a row of the log family. The checksum covers group and index too, so that a record which
     /// lands in another's place is found out.
     package func logValue(_ entry: Entry) -> [UInt8] {
-        var writer = ByteWriter(reserving: entry.payload.count + 32)
+        var writer = ByteWriter()
+        writeLogValue(entry, over: &writer)
+        return writer.bytes
+    }
+
+    /// The same, in the room of the one before.
+    func writeLogValue(_ entry: Entry, over writer: inout ByteWriter) {
+        writer.bytes.removeAll(keepingCapacity: true)
+        writer.bytes.reserveCapacity(entry.payload.count + 32)
         writer.fixed32(0)
         writer.varint(entry.term)
         writer.byte(entry.kind.rawValue)
         writer.varint(entry.stamp)
         writer.bytes.append(contentsOf: entry.payload)
         let crc = checksum(entry.index, writer.bytes.dropFirst(4))
-        withUnsafeBytes(of: crc.littleEndian) { for (at, byte) in $0.enumerated() { writer.bytes[at] = byte } }
-        return writer.bytes
+        writer.bytes.withUnsafeMutableBytes { $0.storeBytes(of: crc.littleEndian, as: UInt32.self) }
     }
 
     private func checksum(_ index: LogIndex, _ rest: ArraySlice<UInt8>) -> UInt32 {

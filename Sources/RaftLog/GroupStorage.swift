@@ -83,8 +83,11 @@ public struct GroupStorage<Machine: StateMachine>: Sendable {
         if request.truncatesLog {
             batch.deleteRangeLoggedUnseen(layout.log, from: GroupLayout.logKey(first.index), to: nil)
         }
+        var row = ByteWriter()
         for entry in request.entries {
-            batch.putLoggedUnseen(layout.log, GroupLayout.logKey(entry.index), layout.logValue(entry))
+            layout.writeLogValue(entry, over: &row)
+            // `GroupLayout.logKey`, without an array.
+            withUnsafeBytes(of: entry.index.bigEndian) { batch.putLoggedUnseen(layout.log, $0, row.bytes) }
         }
     }
 

@@ -30,9 +30,9 @@ extension RaftCore {
         (thrift.releasedIndex, thrift.heldBytes, thrift.owesEntries) = (log.last.index, 0, false)
     }
 
-    /// Whether what a follower lacks can wait.
+    /// Whether what a follower lacks can wait. Who has no vote yet is judged by how far it is behind.
     func sparesEntries(_ peer: ReplicaID, next: LogIndex) -> Bool {
-        next > thrift.releasedIndex && !isNeeded(peer) { ($0.match, $0.matchOrder) }
+        next > thrift.releasedIndex && membership.isVoter(peer) && !isNeeded(peer) { ($0.match, $0.matchOrder) }
     }
 
     /// Asks voters to confirm the newest read round: those that are needed if it is new, and all if that is due.
@@ -53,7 +53,7 @@ extension RaftCore {
     ///
     /// - Parameter standing: how far one has come, and with which answer.
     private func isNeeded(_ peer: ReplicaID, by standing: (Progress) -> (reached: UInt64, order: UInt64)) -> Bool {
-        guard membership.isVoter(peer), let own = progress[peer].map(standing) else { return false }
+        guard let own = progress[peer].map(standing) else { return false }
         let ahead = membership.voters.count { voter in
             guard let other = progress[voter].map(standing) else { return voter == id }
             return other.reached > own.reached || other.reached == own.reached && other.order < own.order

@@ -7,20 +7,9 @@ public struct StorageBatch {
     /// A batch that has more is written before the next entry is applied: a few bytes of log may make millions of effects.
     static let bytesMax = 32 << 20
 
-    private struct Row: Hashable {
-        var family: FamilyID
-        var key: [UInt8]
-
-        /// An array would be hashed byte by byte.
-        func hash(into hasher: inout Hasher) {
-            hasher.combine(family.rawValue)
-            key.withUnsafeBytes { hasher.combine(bytes: $0) }
-        }
-    }
-
     private(set) var view: any ReadView
     public private(set) var batch = WriteBatch()
-    private var overlay: [Row: [UInt8]?] = [:]
+    private var overlay = WrittenRows()
     /// Families that hold nothing in `view` because they are younger than it.
     private var fresh: Set<FamilyID> = []
     /// Families that are no longer mapped once the batch is on disk.
@@ -49,7 +38,7 @@ public struct StorageBatch {
     /// Makes room for what the requests are likely to write: a row for each entry, and two for each command.
     public mutating func reserve(for requests: [WriteRequest]) {
         let rows = requests.reduce(2) { $0 + 2 * $1.commands.count }
-        overlay.reserveCapacity(rows)
+        ownOverlay().reserve(rows)
         batch.reserve(
             operations: requests.reduce(rows) { $0 + $1.entries.count }, bytes: requests.reduce(64) { $0 + $1.bytes })
     }
@@ -62,24 +51,29 @@ public struct StorageBatch {
         view = try writeOut(self)
         batch = WriteBatch()
         batch.mayLag = true
-        overlay = [:]
+        overlay = WrittenRows()
         fresh = []
     }
 
+    private mutating func ownOverlay() -> WrittenRows {
+        if !isKnownUniquelyReferenced(&overlay) { overlay = overlay.copy() }
+        return overlay
+    }
+
     func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {
-        if let written = overlay[Row(family: family, key: key)] { return written }
+        if let written = overlay.find(family, key) { return written }
         if fresh.contains(family) { return nil }
         return try view.get(family, key: key)
     }
 
     mutating func put(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
         batch.put(family, key: key, value: value)
-        overlay[Row(family: family, key: key)] = .some(.some(value))
+        ownOverlay().set(family, key, value)
     }
 
     mutating func delete(_ family: FamilyID, _ key: [UInt8]) {
         batch.delete(family, key: key)
-        overlay[Row(family: family, key: key)] = .some(.none)
+        ownOverlay().set(family, key, nil)
     }
 
     /// Writes of the log, and what Raft promises besides: durable before the effects, if not together with them.
@@ -91,11 +85,11 @@ public struct StorageBatch {
 
     mutating func putLogged(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
         logged { $0.put(family, key: key, value: value) }
-        overlay[Row(family: family, key: key)] = .some(.some(value))
+        ownOverlay().set(family, key, value)
     }
 
     /// An entry of the log, which nothing in this batch reads back.
-    mutating func putLoggedUnseen(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
+    mutating func putLoggedUnseen(_ family: FamilyID, _ key: UnsafeRawBufferPointer, _ value: [UInt8]) {
         logged { $0.put(family, key: key, value: value) }
     }
 
@@ -116,7 +110,7 @@ public struct StorageBatch {
 
     mutating func unmap(_ family: FamilyID) {
         unmapped.append(family)
-        overlay = overlay.filter { $0.key.family != family }
+        ownOverlay().forget(family)
         // An engine family is dropped only after the batch that forgets it is on disk.
         if plant != .dropsBeforeDurable { mustSync = true }
     }
@@ -126,13 +120,7 @@ public struct StorageBatch {
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, limit: Int, reading contents: CursorContents = .pairs
     ) throws(EngineError) -> [(key: [UInt8], value: [UInt8])] {
         var found: [(key: [UInt8], value: [UInt8])] = []
-        let written = overlay.compactMap { row, value -> (key: [UInt8], value: [UInt8]?)? in
-            guard row.family == family, !row.key.lexicographicallyPrecedes(lower),
-                upper.map({ row.key.lexicographicallyPrecedes($0) }) ?? true
-            else { return nil }
-            return (row.key, value)
-        }.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        var pending = written[...]
+        var pending = overlay.rows(family, lower: lower, upper: upper)[...]
         func takePending(before key: [UInt8]?) {
             while found.count < limit, let first = pending.first {
                 if let key, !first.key.lexicographicallyPrecedes(key) { break }

@@ -11,7 +11,7 @@ import time
 
 from checks import check
 from harness import PROGRAM, Cluster, Skipped, free_ports, require, wait_for
-from raw_http2 import RawConnection, field, message
+from raw_http2 import PING, RST_STREAM, RawConnection, field, message
 
 # Above the soft limit that most systems give a process.
 IDLE = 1200
@@ -307,6 +307,31 @@ def raft_messages_in_pieces_stay_within_the_budget(engine):
             close(connections)
         wait_for("room again", lambda: held(node) < 1 << 20, 60, 0.5)
         require_works(cluster, node, "afterwards")
+
+
+@check(["rocksdb"])
+def pings_and_cancelled_calls_cost_no_connection(engine):
+    """grpc-go pings with nearly every answer, and many calls time out at once when a leader is lost."""
+    node, cluster = small_cluster(engine)
+    with cluster.up(), RawConnection(node.address) as connection:
+        def ask(path):
+            number = connection.call(path)
+            connection.send(number, message(field(10, field(1, b"key"))), is_last=True)
+            for _ in range(30_000):
+                connection.pump(0.001)
+                if connection.streams[number].is_ended or not connection.is_open:
+                    break
+            require(connection.is_open and connection.streams[number].is_ended, f"call {number} has no answer")
+            return connection.streams[number].came
+
+        for _ in range(300):
+            connection.frame(PING, 0, 0, bytes(8))
+            ask("/flotilla.v1.Kv/Call")
+        for number in [connection.call("/flotilla.v1.Kv/Call") for _ in range(500)]:
+            connection.frame(RST_STREAM, 0, number, (8).to_bytes(4, "big"))
+        require(ask("/no.Such/Call") == 0, "a call that nobody serves has a message")
+        require(ask("/flotilla.v1.Kv/Call") > 0, "the last call has failed")
+        wait_for("room again", lambda: held(node) < 1 << 20)
 
 
 def held(node):

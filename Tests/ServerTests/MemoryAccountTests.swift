@@ -176,32 +176,3 @@ import Testing
         #expect(!progress { $0.receivedBytes = 100_000 }.standsStill(since: before))
     }
 }
-
-@Suite struct MessageLengthsTests {
-    private func message(_ bytes: Int) -> [UInt8] {
-        [0] + (0..<4).map { UInt8(truncatingIfNeeded: bytes >> (24 - 8 * $0)) } + [UInt8](repeating: 9, count: bytes)
-    }
-
-    /// However the bytes are cut, a length is announced with the last byte of its prefix.
-    @Test func lengthsAreReadWhereverTheBytesAreCut() {
-        let sizes = [0, 1, 300, 70_000, 5, 0]
-        let bytes = sizes.flatMap { message($0) }
-        for step in [1, 2, 3, 4, 5, 7, 64, 1_000, bytes.count] {
-            var lengths = MessageLengths()
-            var found: [Int] = []
-            for start in stride(from: 0, to: bytes.count, by: step) {
-                lengths.read(bytes[start..<min(start + step, bytes.count)]) { found.append($0) }
-            }
-            #expect(found == sizes)
-            #expect(lengths.missing == 0)
-        }
-    }
-
-    @Test func aMessageThatHasBegunIsMissingTheRest() {
-        var lengths = MessageLengths()
-        var found: [Int] = []
-        lengths.read(message(100).prefix(25)) { found.append($0) }
-        #expect(found == [100])
-        #expect(lengths.missing == 80)
-    }
-}

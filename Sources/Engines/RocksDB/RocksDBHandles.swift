@@ -1,4 +1,5 @@
 #if RocksDB
+    internal import CMemtable
     internal import CRocksDB
 
     /// Calls a RocksDB function with its error slot and turns what it left there into an `EngineError`.
@@ -105,6 +106,7 @@
             rocksdb_options_set_db_write_buffer_size(options, writeBufferBudgetBytes)
             rocksdb_options_set_write_buffer_size(options, familyBufferBytes)
             rocksdb_options_set_arena_block_size(options, arenaBlockBytes)
+            _ = flotilla_use_tree_memtable(options)
             rocksdb_options_set_max_total_wal_size(options, logBytesMax)
             rocksdb_options_set_max_open_files(options, openFilesMax)
             rocksdb_options_set_max_background_jobs(options, 2)

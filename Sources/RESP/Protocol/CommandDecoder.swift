@@ -60,6 +60,7 @@ public struct CommandDecoder: Sendable {
     /// - Parameter isKnown: the client has said the password, if there is one. Others may say little.
     public mutating func next(isKnown: Bool = true) throws(ProtocolError) -> [[UInt8]]? {
         while true {
+            if missing == 0, isKnown, let words = wholeCommand() { return words }
             if missing == 0 {
                 guard let line = try line("inline request") else {
                     if start == bytes.count { forget() }
@@ -87,6 +88,37 @@ public struct CommandDecoder: Sendable {
             }
             return arguments
         }
+    }
+
+    /// A short command as clients write it, if all of it is here. Everything else is read, and judged, line by line.
+    private mutating func wholeCommand() -> [[UInt8]]? {
+        var at = start
+        let words = bytes.withUnsafeBufferPointer { bytes -> [[UInt8]]? in
+            func number(behind mark: Unicode.Scalar, digitsMax: Int) -> Int? {
+                guard at < bytes.count, bytes[at] == UInt8(ascii: mark) else { return nil }
+                var (number, end) = (0, at + 1)
+                while end < bytes.count, end <= at + digitsMax, (0x30...0x39).contains(bytes[end]) {
+                    number = number * 10 + Int(bytes[end] - 0x30)
+                    end += 1
+                }
+                guard end > at + 1, end + 2 <= bytes.count, bytes[end] == 0x0D, bytes[end + 1] == 0x0A else {
+                    return nil
+                }
+                at = end + 2
+                return number
+            }
+            guard let count = number(behind: "*", digitsMax: 1), count > 0 else { return nil }
+            var words: [[UInt8]] = []
+            words.reserveCapacity(count)
+            for _ in 0..<count {
+                guard let length = number(behind: "$", digitsMax: 4), at + length + 2 <= bytes.count else { return nil }
+                words.append(Array(UnsafeBufferPointer(rebasing: bytes[at..<at + length])))
+                at += length + 2
+            }
+            return words
+        }
+        if words != nil { skip(to: at) }
+        return words
     }
 
     /// False: it isn't whole yet.

@@ -56,7 +56,10 @@ extension GroupFront {
             done(.failure(KvError(.invalidArgument, flaw)))
             return true
         }
-        hotKeys.note(isWrite: !transaction.isRead) { (transaction.steps.randomElement() ?? transaction.steps[0]).key }
+        hotKeys.note(isWrite: !transaction.isRead) {
+            // Chance costs a system call.
+            transaction.steps[transaction.steps.count == 1 ? 0 : .random(in: transaction.steps.indices)].key
+        }
         let shard = shard(ofKey: transaction.steps[0].key)
         let pending = NodeMetrics.Pending(
             operation: transaction.isRead ? .get : .transact, shard: shard, start: HostClock.nanoseconds())

@@ -49,6 +49,8 @@ package struct MessageReader {
     package mutating func settle() {
         guard isBorrowed else { return }
         isBorrowed = false
+        // Many messages that wait aren't copied for each one that is taken.
+        if length == nil, buffer.readableBytes > buffer.storageCapacity / 4 { return }
         let left = buffer
         buffer = ByteBuffer()
         guard left.readableBytes > 0 else { return }

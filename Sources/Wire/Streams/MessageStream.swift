@@ -9,6 +9,8 @@ internal import NIOHTTP2
 final class MessageStream: @unchecked Sendable {
     /// Less costs less than what counts and watches it; it is covered by the stream's own share of the budget.
     private static let countedBytesMin = 16 << 10
+    /// What a frame that waits takes beside its bytes.
+    private static let frameOverhead = 256
     /// While so much hasn't reached the socket, the speaker isn't asked for more.
     private static let unsentBytesMax = 64 << 10
     /// A counted message has its place already: in so many seconds it must go on by `countedBytesMin`.
@@ -34,6 +36,8 @@ final class MessageStream: @unchecked Sendable {
 
     private var reader: MessageReader
     private var hearing = Hearing.open
+    /// What has come waits for the speaker to listen.
+    private var isBehind = false
     private var hasOtherEnded = false
     /// Of the window, since it was last opened.
     private var usedBytes = 0
@@ -92,7 +96,8 @@ final class MessageStream: @unchecked Sendable {
         defer { reader.settle() }
         do {
             while !reader.isEmpty {
-                guard speaker.listens else { return }
+                isBehind = !speaker.listens
+                if isBehind { return }
                 let message = try reader.next { [budget] (bytes) throws(RPCError) in
                     if bytes >= Self.countedBytesMin { try budget?.admit(bytes) }
                 }
@@ -131,7 +136,9 @@ final class MessageStream: @unchecked Sendable {
         if let code = reset.take() { return write(.rstStream(code), context) }
         guard !hasEnded else { return }
         // A client that isn't heard any more may wait until it has sent all, before it takes what it is owed.
-        if !hasOtherEnded, usedBytes >= connection.limits.windowBytes / 2, hearing == .over || speaker.listens {
+        if !hasOtherEnded, usedBytes >= connection.limits.windowBytes / 2,
+            hearing == .over || !isBehind && speaker.listens
+        {
             write(.windowUpdate(windowSizeIncrement: exchange(&usedBytes, with: 0)), context)
         }
         if greets { writeHead(context) }
@@ -152,7 +159,7 @@ final class MessageStream: @unchecked Sendable {
         var buffer = ByteBufferAllocator().buffer(capacity: MessageReader.prefixBytes + message.count)
         buffer.writeMultipleIntegers(UInt8(0), UInt32(message.count))
         buffer.writeBytes(message)
-        unfollowedBytes += buffer.readableBytes
+        unfollowedBytes += buffer.readableBytes + Self.frameOverhead
         let payload = HTTP2Frame.FramePayload.data(.init(data: .byteBuffer(buffer)))
         guard unfollowedBytes >= Self.countedBytesMin else { return write(payload, context) }
         let bytes = exchange(&unfollowedBytes, with: 0)

@@ -77,6 +77,9 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private var writer = ByteWriter()
     /// What the other side may still send, over all streams.
     private var window = 65_535
+    /// A larger one waits for the socket.
+    private var isGranting = false
+    private var lastStream = HTTP2StreamID.rootStream
     private var willWork = false
     private var hasWritten = false
     private var isReadHeld = false
@@ -97,7 +100,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     /// Sets a channel up, on its event loop and before it is active.
     package static func add(to channel: any Channel, _ side: Side, _ limits: Bounds) throws {
         let connection = StreamConnection(side, limits)
-        let settings = [
+        var whole = NIOHTTP2Handler.ConnectionConfiguration()
+        whole.initialSettings = [
             HTTP2Setting(parameter: .initialWindowSize, value: limits.windowBytes),
             HTTP2Setting(parameter: .maxFrameSize, value: frameBytesMax),
             HTTP2Setting(parameter: .maxHeaderListSize, value: HPACKDecoder.defaultMaxHeaderListSize),
@@ -105,8 +109,17 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                 ? HTTP2Setting(parameter: .maxConcurrentStreams, value: streamsMax)
                 : HTTP2Setting(parameter: .enablePush, value: 0),
         ]
+        // By default 200 pings or cancelled calls in half a minute end a connection, with word that none of its calls was begun. But
+        // grpc-go pings with nearly every answer, and all calls may time out or be refused at once.
+        whole.controlFrameRateLimit.windowLength = .milliseconds(1)
+        whole.maximumRecentlyResetStreams = streamsMax
+        var each = NIOHTTP2Handler.StreamConfiguration()
+        each.streamResetFrameRateLimit.maximumCount = streamsMax
+        each.streamResetFrameRateLimit.windowLength = .milliseconds(10)
         try channel.pipeline.syncOperations.addHandlers(
-            NIOHTTP2Handler(mode: connection.serves ? .server : .client, initialSettings: settings), connection)
+            NIOHTTP2Handler(
+                mode: connection.serves ? .server : .client, connectionConfiguration: whole, streamConfiguration: each),
+            connection)
     }
 
     // MARK: - Life
@@ -124,8 +137,15 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Of a write to a stream that has just ended.
-        if !(error is NIOHTTP2Errors.StreamError) { context.close(promise: nil) }
+        // Of a frame that has waited for the socket while its stream ended: other calls go on.
+        if error is NIOHTTP2Errors.StreamError || error is NIOHTTP2Errors.NoSuchStream { return }
+        context.close(promise: nil)
+    }
+
+    /// Answers that are ready leave first.
+    package func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        guard willWork, self.context != nil else { return context.close(mode: mode, promise: promise) }
+        context.eventLoop.assumeIsolated().execute { context.close(mode: mode, promise: promise) }
     }
 
     private func setTimer(_ context: ChannelHandlerContext) {
@@ -145,8 +165,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         if silentSeconds == limits.pingSeconds { write(.ping(HTTP2PingData(), ack: false), context) }
         if idleSeconds >= Self.idleSecondsMax {
             isLeaving = true
-            // Calls that are on their way are still served.
-            write(.goAway(lastStreamID: .maxID, errorCode: .noError, opaqueData: nil), context)
+            // A call that is on its way isn't begun, and its client may make it again.
+            write(.goAway(lastStreamID: lastStream, errorCode: .noError, opaqueData: nil), context)
         }
         if serves { for stream in streams.values { stream.pass(seconds: Self.stepSeconds) } }
         workSoon()
@@ -161,7 +181,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         case .data(let data): streams[frame.streamID]?.received(data)
         case .headers(let head):
             if case .server(let receive) = side, streams[frame.streamID] == nil, refusals[frame.streamID] == nil {
-                idleSeconds = 0
+                (idleSeconds, lastStream) = (0, frame.streamID)
                 switch receive(head.headers) {
                 case .served(let call): open(frame.streamID, head: .response, call, context)
                 case .refused(let headers):
@@ -230,9 +250,16 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private func work(_ context: ChannelHandlerContext) {
         willWork = false
         // Streams hold their senders back, each by itself; the connection never does.
-        if isGreeted, window <= limits.windowBytes / 2 {
+        if isGreeted, !isGranting, window <= limits.windowBytes / 2 {
+            isGranting = true
+            let granted = context.eventLoop.makePromise(of: Void.self)
+            granted.futureResult.whenSuccess { [self] in
+                isGranting = false
+                workSoon()
+            }
             let more = limits.windowBytes - exchange(&window, with: limits.windowBytes)
-            write(.windowUpdate(windowSizeIncrement: more), context)
+            write(
+                HTTP2Frame(streamID: .rootStream, payload: .windowUpdate(windowSizeIncrement: more)), context, granted)
         }
         while let (id, refusal) = refusals.first {
             write(HTTP2Frame(streamID: id, payload: .headers(.init(headers: refusal, endStream: true))), context)

@@ -33,12 +33,15 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
         var cancellation: ServerContext.RPCCancellationHandle?
     }
 
+    private static let taskBytes = 8 << 10
     private static let gone = RPCError(code: .unavailable, message: "the stream has ended")
 
     private let method: MethodDescriptor
     private let metadata: Metadata
     private let router: RouterTransport
     private let account: StreamAccount
+    /// Its task may outlast its stream, which a client can end at once.
+    private let share: MemoryLease
     private let state = Mutex(State())
 
     init(_ method: MethodDescriptor, _ metadata: Metadata, _ router: RouterTransport, _ account: StreamAccount) {
@@ -46,6 +49,7 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
         self.metadata = metadata
         self.router = router
         self.account = account
+        share = account.charge(Self.taskBytes)
     }
 
     // MARK: - On the event loop

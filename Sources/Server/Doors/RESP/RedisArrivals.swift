@@ -29,6 +29,7 @@ final class RedisArrivals: Sendable {
     func add(_ number: Int, _ finish: RedisConnection.Finish) {
         let tells = state.withLock { state in
             state.list.append((number, finish))
+            guard !state.isToldOf else { return false }
             // What is long makes room as soon as it has left, and where each has to be read from the disk, it takes long.
             let waits = state.gatheringSince.map { HostClock.nanoseconds() < $0 + Self.gatheringMax } ?? false
             return (!waits || finish.bytes > 0) && state.tells()

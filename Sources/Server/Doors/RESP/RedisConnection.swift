@@ -39,15 +39,16 @@ final class RedisConnection: ChannelInboundHandler {
         if holder >> 62 == 1 { clients.close(Int64(holder & ~holders)) }
     }
 
-    private struct Owed {
+    /// A class: it is changed in its place, and much to copy.
+    private final class Owed {
+        let reading: Conversation.Reading?
+        /// One of the command's keys.
+        let key: [UInt8]
+        let isMuted: Bool
         var answer: RESPValue?
-        var reading: Conversation.Reading?
-        /// Of the command's keys.
-        var keySlot = 0
         var watched: KvTransaction?
         /// What another node may be asked, if this one can't.
         var asked: (transaction: KvTransaction, stamp: SessionStamp?)?
-        var isMuted = false
         /// Of the protocol, as the command came.
         var version = 2
         /// What `load` has of the answer.
@@ -56,6 +57,10 @@ final class RedisConnection: ChannelInboundHandler {
         var saidBytes = 0
         /// With its name, and when it was begun.
         var command: (name: String, words: Words, start: UInt64)?
+
+        init(reading: Conversation.Reading? = nil, key: [UInt8] = [], isMuted: Bool) {
+            (self.reading, self.key, self.isMuted) = (reading, key, isMuted)
+        }
     }
 
     /// Of a command, for the case that it takes long.
@@ -135,10 +140,14 @@ final class RedisConnection: ChannelInboundHandler {
     /// While the connection is open: it holds this one.
     private var arrivals: RedisArrivals?
     private var decoder = CommandDecoder()
-    private var conversation: Conversation?
+    private var conversation: Conversation
+    private var isOpen = false
+    /// Under which the gate knows it.
+    private var number: ConnectionTable.Number?
     private let id: Int64
     private let holder: MemoryAccount.Holder
     private let load: Load
+    private let isFull: @Sendable () -> Bool
 
     /// Of commands whose answers have not left, in their order.
     private var owed: Deque<Owed> = []
@@ -179,7 +188,9 @@ final class RedisConnection: ChannelInboundHandler {
         self.gate = gate
         id = desk.meters.clients.number()
         holder = Self.holders | UInt64(id)
-        load = Load(desk.memory, holder)
+        let load = Load(desk.memory, holder)
+        (self.load, isFull) = (load, { load.isFull })
+        conversation = Conversation(id: id, password: desk.password, isProxied: desk.proxy != nil)
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -196,15 +207,16 @@ final class RedisConnection: ChannelInboundHandler {
         arrivals = RedisArrivals { [eventLoop = context.eventLoop] in
             eventLoop.execute { own.value.arrive(bound.value) }
         }
-        conversation = Conversation(id: id, password: desk.password, isProxied: desk.proxy != nil)
+        (isOpen, number) = (true, gate.number(of: channel))
         origin = SessionOrigin(host: remote?.ipAddress ?? "")
         context.fireChannelActive()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         isEnding = true
-        if let conversation { desk.meters.clients.end(conversation.id) }
-        conversation = nil
+        desk.meters.clients.end(id)
+        // What it has queued goes.
+        (isOpen, conversation) = (false, Conversation(id: id, password: desk.password))
         arrivals = nil
         (owed, next, decoder) = ([], nil, CommandDecoder())
         hold(0)
@@ -256,7 +268,7 @@ final class RedisConnection: ChannelInboundHandler {
             send(context)
             guard hasMore, hasRoom(context) else { break }
         }
-        if isInUse == owed.isEmpty, let number = gate.number(of: context.channel) {
+        if isInUse == owed.isEmpty, let number {
             isInUse = !owed.isEmpty
             if isInUse { gate.begin(number) } else { gate.end(number) }
         }
@@ -269,7 +281,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// Somebody else may need what it holds.
     private func watch(_ context: ChannelHandlerContext) {
-        guard stallTimer == nil, conversation != nil else { return }
+        guard stallTimer == nil, isOpen else { return }
         let before = look(context)
         let own = NIOLoopBound(self, eventLoop: context.eventLoop)
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
@@ -302,33 +314,38 @@ final class RedisConnection: ChannelInboundHandler {
         submission.isReading = { [arrivals] in arrivals?.gather($0) }
         defer { desk.front.submit(&submission) }
         var hasHeard = false
-        defer { if hasHeard, let conversation { desk.meters.clients.heard(conversation) } }
-        while !isEnding, conversation != nil {
+        defer { if hasHeard { desk.meters.clients.heard(conversation) } }
+        while !isEnding, isOpen {
             guard hasRoom(context) else { return true }
-            if next == nil {
-                // What a connection watches must be known before its next command is understood.
-                guard running == 0 || kind != .alone else { return false }
-                do throws(ProtocolError) {
-                    guard let words = try decoder.next(isKnown: conversation?.isKnown ?? true) else {
-                        isEnding = hasHeardAll
-                        return false
-                    }
-                    next = conversation?.hear(words)
-                    (self.words, heardAt) = (words, HostClock.nanoseconds())
-                    desk.meters.commands.add()
-                    hasHeard = true
-                } catch {
-                    add(.error("ERR Protocol error: \(error.message)"))
-                    isEnding = true
-                    return false
-                }
-            }
-            guard let (turn, isMuted) = next, start(turn, isMuted, context, &submission) else {
+            guard let (turn, isMuted) = next.take() ?? hear() else { return false }
+            hasHeard = true
+            guard start(turn, isMuted, context, &submission) else {
+                next = (turn, isMuted)
                 return false
             }
-            (next, words) = (nil, [])
+            words = []
         }
         return false
+    }
+
+    /// The next command, if there is one and it may be understood now.
+    private func hear() -> (turn: Conversation.Turn, isMuted: Bool)? {
+        // What a connection watches must be known before its next command is understood.
+        guard running == 0 || kind != .alone else { return nil }
+        do throws(ProtocolError) {
+            guard let words = try decoder.next(isKnown: conversation.isKnown) else {
+                isEnding = hasHeardAll
+                return nil
+            }
+            self.words = words
+            heardAt = HostClock.nanoseconds()
+            desk.meters.commands.add()
+            return conversation.hear(words)
+        } catch {
+            add(.error("ERR Protocol error: \(error.message)"))
+            isEnding = true
+            return nil
+        }
     }
 
     private func read(_ reads: Bool, _ context: ChannelHandlerContext) {
@@ -337,7 +354,7 @@ final class RedisConnection: ChannelInboundHandler {
         try? context.channel.syncOptions?.setOption(.autoRead, value: reads)
     }
 
-    private func holdWhatThereIs() { hold(decoder.heldBytes + (conversation?.heldBytes ?? 0)) }
+    private func holdWhatThereIs() { hold(decoder.heldBytes + conversation.heldBytes) }
 
     /// What the process counts for this client.
     private func hold(_ bytes: Int) {
@@ -371,11 +388,11 @@ final class RedisConnection: ChannelInboundHandler {
             let kind = transaction.isRead ? Kind.reads : isElsewhere ? .alone : .writes
             guard mayStart(kind), !isElsewhere || running < Self.askedMax else { return false }
             stamp?.origin = origin.rawValue
-            var one = Owed(reading: reading, keySlot: Slot.of(transaction.steps[0].key), isMuted: isMuted)
+            let one = Owed(reading: reading, key: transaction.steps[0].key, isMuted: isMuted)
             if desk.proxy != nil, !isElsewhere { one.asked = (transaction, stamp) }
             let tell = begin(kind, one)
             if isElsewhere { return ask(transaction, stamp, tell) }
-            isHeldUp = !desk.front.transact(transaction, stamp, isFull: { [load] in load.isFull }, in: &submission) {
+            isHeldUp = !desk.front.transact(transaction, stamp, isFull: isFull, in: &submission) {
                 tell(.outcome($0))
             }
         case .scatter(let parts, let reading):
@@ -387,8 +404,9 @@ final class RedisConnection: ChannelInboundHandler {
             }
         case .watch(let transaction):
             guard mayStart(.alone) else { return false }
-            var one = Owed(
-                keySlot: Slot.of(transaction.steps[0].key), watched: transaction, isMuted: isMuted)
+            let one = Owed(
+                key: transaction.steps[0].key, isMuted: isMuted)
+            one.watched = transaction
             if desk.proxy != nil { one.asked = (transaction, nil) }
             let tell = begin(.alone, one)
             if desk.isElsewhere(transaction.steps[0].key) { return ask(transaction, nil, tell) }
@@ -430,8 +448,8 @@ final class RedisConnection: ChannelInboundHandler {
     private func begin(_ kind: Kind, _ one: Owed) -> @Sendable (Finish) -> Void {
         let number = first + owed.count
         owed.append(one)
-        owed[owed.count - 1].version = conversation?.version ?? 2
-        owed[owed.count - 1].command = (conversation?.lastCommand ?? "", Words(words), heardAt)
+        one.version = conversation.version
+        one.command = (conversation.lastCommand, Words(words), heardAt)
         running += 1
         self.kind = kind
         return teller(number)
@@ -445,7 +463,8 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     private func add(_ answer: RESPValue, isMuted: Bool = false) {
-        var one = Owed(answer: answer, isMuted: isMuted, version: conversation?.version ?? 2)
+        let one = Owed(isMuted: isMuted)
+        (one.answer, one.version) = (answer, conversation.version)
         let bytes = answer.payloadBytes
         if bytes >= Self.countedBytesMin {
             one.saidBytes = bytes
@@ -463,26 +482,26 @@ final class RedisConnection: ChannelInboundHandler {
             guard owed.indices.contains(number - first) else { continue }
             finished(number, finish, context)
         }
-        if conversation != nil { work(context) }
+        if isOpen { work(context) }
     }
 
     private func finished(_ number: Int, _ finish: Finish, _ context: ChannelHandlerContext) {
-        let place = number - first
-        owed[place].bytes += finish.bytes
+        let one = owed[number - first]
+        one.bytes += finish.bytes
         let answer: RESPValue
         switch finish {
         case .answer(let found, _, let isLast):
             answer = found
             if isLast { isEnding = true }
         case .outcome(.success(let outcome)):
-            if let watched = owed[place].watched {
-                answer = conversation?.watches(watched, outcome) ?? .ok
+            if let watched = one.watched {
+                answer = conversation.watches(watched, outcome)
             } else {
-                answer = owed[place].reading?(outcome) ?? .ok
+                answer = one.reading?(outcome) ?? .ok
             }
         case .outcome(.failure(let error)):
-            if let asked = owed[place].asked, error.code.leavesItToOthers {
-                owed[place].asked = nil
+            if let asked = one.asked, error.code.leavesItToOthers {
+                one.asked = nil
                 // Others that were sent after it may have been carried out: it must not come after them.
                 if kind == .reads || number == first + owed.count - 1 {
                     isHeldUp = true
@@ -491,20 +510,20 @@ final class RedisConnection: ChannelInboundHandler {
                 }
             }
             if error.code == .outcomeUnknown { isEnding = true }
-            let slot = owed[place].keySlot
+            let slot = Slot.of(one.key)
             guard let refusal = desk.refusal(error, slot: slot) else { return find(error, slot, number) }
             answer = refusal
         }
-        if let command = owed[place].command {
+        if let command = one.command {
             desk.meters.answered(command.name, since: command.start, of: id) { command.words.shortened }
-            owed[place].command = nil
+            one.command = nil
         }
         if answer.isRedirection { desk.meters.redirects.add() }
         let bytes = answer.payloadBytes
         answerBytes = max(bytes, answerBytes * 3 / 4)
         running -= 1
         if running == 0 { isHeldUp = false }
-        owed[place].answer = answer
+        one.answer = answer
     }
 
     /// Who would serve the command is asked for; it is on its way until then.
@@ -519,6 +538,7 @@ final class RedisConnection: ChannelInboundHandler {
     private func send(_ context: ChannelHandlerContext) {
         var (bytes, loaded): ([UInt8], Int) = ([], 0)
         while let one = owed.first, let answer = one.answer {
+            if bytes.isEmpty { bytes.reserveCapacity(min(answer.payloadBytes * owed.count, Self.freeBytes)) }
             owed.removeFirst()
             first += 1
             loaded += one.bytes

@@ -1,0 +1,20 @@
+#ifndef FLOTILLA_MEMTABLE_H
+#define FLOTILLA_MEMTABLE_H
+
+#include <stdbool.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct rocksdb_options_t;
+
+/// Has RocksDB keep what is written in a B+ tree instead of its skip list (decision 0044). The options must order keys by their
+/// bytes. False, and nothing is changed: this isn't the version of RocksDB that it was tested with.
+bool flotilla_use_tree_memtable(struct rocksdb_options_t *options);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,130 @@
+// A `RowTree` as RocksDB's memtable.
+//
+// The interface is public, but three types that it names are not. What is assumed of them is marked, and holds in the version
+// below; with any other RocksDB keeps its skip list.
+#include "memtable.h"
+
+#if __has_include(<rocksdb/version.h>)
+#include <rocksdb/version.h>
+#endif
+
+#if ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8
+
+#include <rocksdb/memtablerep.h>
+#include <rocksdb/options.h>
+
+#include <mutex>
+
+#include "row_tree.h"
+
+namespace flotilla {
+namespace {
+
+using rocksdb::Slice;
+
+// One thread inserts while others read. The lock is held for one step in the tree; rows never change, and are read without it.
+class TreeMemtable final : public rocksdb::MemTableRep {
+  public:
+    using MemTableRep::MemTableRep;
+
+    void Insert(rocksdb::KeyHandle row) override {
+        std::lock_guard guard(lock);
+        tree.insert(static_cast<Row>(row), [this](size_t bytes) { return allocateAligned(bytes); });
+    }
+
+    bool Contains(Row row) const override {
+        Walk walk(*this);
+        walk.seek(Key::of(row));
+        return walk.Valid() && !(Key::of(row) < Key::of(walk.key()));
+    }
+
+    void Get(const rocksdb::LookupKey &key, void *context, bool (*wantsMore)(void *, Row)) override {
+        Walk walk(*this);
+        // Assumed: a LookupKey begins with a pointer to itself in the form of a row.
+        walk.seek(Key::of(reinterpret_cast<const Row &>(key)));
+        while (walk.Valid() && wantsMore(context, walk.key())) walk.Next();
+    }
+
+    // All of it is in the allocator, which RocksDB counts.
+    size_t ApproximateMemoryUsage() override { return 0; }
+
+    Iterator *GetIterator(rocksdb::Arena *arena) override {
+        if (arena == nullptr) return new Walk(*this);
+        // Only a memtable can ask an allocator for room. Assumed: an Arena's first base is Allocator.
+        TreeMemtable asker(reinterpret_cast<rocksdb::Allocator *>(arena));
+        return new (asker.allocateAligned(sizeof(Walk))) Walk(*this);
+    }
+
+  private:
+    mutable std::mutex lock;
+    RowTree tree;
+
+    void *allocateAligned(size_t bytes) {
+        size_t room = bytes + alignof(uint64_t) - 1;
+        char *start;
+        void *place = Allocate(room, &start);
+        return std::align(alignof(uint64_t), bytes, place, room);
+    }
+
+    class Walk final : public Iterator {
+      public:
+        explicit Walk(const TreeMemtable &table) : lock(table.lock), tree(table.tree) {}
+
+        bool Valid() const override { return position.row != nullptr; }
+        Row key() const override { return position.row; }
+
+        void seek(const Key &key) { go([&] { return tree.atOrAfter(key); }); }
+        void Seek(const Slice &key, Row row) override { seek(either(key, row)); }
+        void SeekToFirst() override { go([&] { return tree.first(); }); }
+        void SeekToLast() override { go([&] { return tree.last(); }); }
+        void Next() override { go([&] { return tree.after(position); }); }
+        void Prev() override { go([&] { return tree.before(Key::of(position.row)); }); }
+
+        void SeekForPrev(const Slice &key, Row row) override {
+            Key sought = either(key, row);
+            seek(sought);
+            if (!Valid() || sought < Key::of(position.row)) go([&] { return tree.before(sought); });
+        }
+
+      private:
+        std::mutex &lock;
+        const RowTree &tree;
+        Position position;
+
+        static Key either(const Slice &key, Row row) { return row != nullptr ? Key::of(row) : Key(key.data(), key.size()); }
+
+        template <typename Step> void go(Step step) {
+            std::lock_guard guard(lock);
+            position = step();
+        }
+    };
+};
+
+class TreeFactory final : public rocksdb::MemTableRepFactory {
+  public:
+    const char *Name() const override { return "FlotillaTree"; }
+
+    using MemTableRepFactory::CreateMemTableRep;
+    rocksdb::MemTableRep *CreateMemTableRep(
+        const rocksdb::MemTableRep::KeyComparator &, rocksdb::Allocator *allocator, const rocksdb::SliceTransform *,
+        rocksdb::Logger *) override {
+        return new TreeMemtable(allocator);
+    }
+};
+
+}  // namespace
+}  // namespace flotilla
+
+bool flotilla_use_tree_memtable(rocksdb_options_t *wrapped) {
+    // Assumed: the C interface's options begin with those of C++.
+    auto &options = *reinterpret_cast<rocksdb::Options *>(wrapped);
+    options.memtable_factory = std::make_shared<flotilla::TreeFactory>();
+    options.allow_concurrent_memtable_write = false;
+    return true;
+}
+
+#else
+
+bool flotilla_use_tree_memtable(rocksdb_options_t *) { return false; }
+
+#endif

@@ -1,0 +1,62 @@
+import Engines
+import RaftLog
+import Testing
+
+/// The cache beside a model of an engine, with readers of any age and a writer that is anywhere in a write.
+@Suite struct RowCacheTests {
+    /// Mistakes of whoever uses it, which the model must find.
+    enum Plant: CaseIterable { case readersForgetTheirAge, endsBeforeWriting }
+
+    private func run(_ seed: UInt64, _ plant: Plant? = nil) -> (right: Int, wrong: Int) {
+        var random = SplitMix64(seed: seed)
+        func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
+        let bytesMax = [500, 4_000, 100_000][Int(seed % 3)]
+        var cache = RowCache(bytesMax: bytesMax, seed: seed)
+        // Row n is key n / 2 of family n % 2.
+        var engine = [[UInt8]?](repeating: nil, count: 24)
+        var (next, phase) = (engine, 0)
+        var readers: [(asOf: UInt64, snapshot: [[UInt8]?]?)] = Array(repeating: (0, nil), count: 3)
+        var found = (right: 0, wrong: 0)
+        for step in 0..<4_000 {
+            let (row, reader) = (draw(engine.count), draw(readers.count))
+            let (family, key) = (FamilyID(UInt64(row % 2)), [UInt8(row / 2)])
+            switch draw(8) {
+            case 0:
+                if phase == 0 {
+                    var batch = WriteBatch()
+                    next[row] = draw(3) == 0 ? nil : Array("\(step)".utf8)
+                    if let value = next[row] {
+                        batch.put(family, key: key, value: value)
+                    } else if draw(5) == 0 {
+                        batch.deleteRange(family, from: key, to: key + [0])
+                    } else {
+                        batch.delete(family, key: key)
+                    }
+                    cache.beginWrite(batch, but: FamilyID(9))
+                }
+                if phase == 1 { engine = next }
+                if phase == 2 || plant == .endsBeforeWriting { cache.endWrite() }
+                phase = (phase + 1) % 3
+            case 1: readers[reader] = (cache.written, nil)
+            default:
+                let snapshot = readers[reader].snapshot ?? engine
+                readers[reader].snapshot = snapshot
+                let asOf = plant == .readersForgetTheirAge ? cache.written : readers[reader].asOf
+                if let known = cache.find(family, key, asOf: asOf) {
+                    if known == snapshot[row] { found.right += 1 } else { found.wrong += 1 }
+                } else {
+                    cache.keep(family, key, snapshot[row], asOf: asOf)
+                }
+            }
+            if cache.bytes > bytesMax { Issue.record("seed \(seed): \(cache.bytes) bytes") }
+        }
+        return found
+    }
+
+    @Test(arguments: UInt64(1)...12) func aReaderFindsWhatItsSnapshotShowsOrNothing(seed: UInt64) {
+        let found = run(seed)
+        #expect(found.wrong == 0 && found.right > 0)
+    }
+
+    @Test(arguments: Plant.allCases) func aStaleRowIsFound(plant: Plant) { #expect(run(2, plant).wrong > 0) }
+}
