@@ -152,7 +152,9 @@ public struct ClusterBench: Sendable {
         return await withTaskGroup(of: Caller.self) { group in
             for number in 0..<clients {
                 group.addTask(executorPreference: FlotillaClient.executor()) {
-                    await self.call(client, number, until: end, schedule, done)
+                    await FlotillaClient.$caller.withValue(number) {
+                        await self.call(client, number, until: end, schedule, done)
+                    }
                 }
             }
             var callers: [Caller] = []

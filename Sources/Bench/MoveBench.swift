@@ -123,7 +123,9 @@ public struct MoveBench: Sendable {
         let callers = Task {
             await withTaskGroup(of: Void.self) { group in
                 for number in 0..<writers + readers {
-                    group.addTask { await call(client, number, keys, watch) }
+                    group.addTask(executorPreference: FlotillaClient.executor()) {
+                        await call(client, number, keys, watch)
+                    }
                 }
             }
         }

@@ -30,6 +30,9 @@ public final class FlotillaClient: Sendable {
     /// A pair of a scan.
     public typealias Pair = (key: [UInt8], value: [UInt8])
 
+    /// The number of a caller that keeps to one of the streams, as those of load generators do.
+    @TaskLocal package static var caller: Int?
+
     let options: Options
     private let controller: ControllerClient
     private let connections = Mutex<[String: [SessionStream?]]>([:])
@@ -303,7 +306,9 @@ public final class FlotillaClient: Sendable {
     }
 
     private func stream(_ address: String) -> SessionStream? {
-        let place = spread.add(1, ordering: .relaxed).oldValue % max(1, options.streamsPerNode)
+        let place =
+            options.streamsPerNode <= 1
+            ? 0 : (Self.caller ?? spread.add(1, ordering: .relaxed).oldValue) % options.streamsPerNode
         return connections.withLock { connections in
             var streams = connections[address] ?? Array(repeating: nil, count: max(1, options.streamsPerNode))
             if let stream = streams[place], !stream.isBroken { return stream }

@@ -198,8 +198,8 @@ def the_engine_benchmark_runs(engine):
         require(code != 0 and "empty" in err, f"a directory that is in use: {code} {err}")
 
 
-# Of a put in a batch of 32, without what the network needs: 12.3, 11.2 and 19.7 were counted, and libraries differ a little.
-ALLOCATIONS = {"rocksdb": 14.0, "lmdb": 13.0, "sqlite": 21.5}
+# Of a put in a batch of 32, without what the network needs: 9.4, 8.4 and 16.8 were counted, and libraries differ a little.
+ALLOCATIONS = {"rocksdb": 11.0, "lmdb": 10.0, "sqlite": 18.5}
 
 
 @check(["rocksdb", "lmdb", "sqlite"], builds=["write-cost"])

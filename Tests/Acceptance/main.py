@@ -15,6 +15,7 @@ import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401
 import loss_checks  # noqa: F401
+import move_checks  # noqa: F401
 import overload_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_checks  # noqa: F401

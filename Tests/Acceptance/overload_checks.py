@@ -11,7 +11,7 @@ import time
 
 from checks import check
 from harness import PROGRAM, Cluster, Skipped, free_ports, require, wait_for
-from raw_http2 import PING, RST_STREAM, RawConnection, field, message
+from raw_http2 import DATA, PING, RST_STREAM, RawConnection, field, message
 
 # Above the soft limit that most systems give a process.
 IDLE = 1200
@@ -332,6 +332,11 @@ def pings_and_cancelled_calls_cost_no_connection(engine):
         require(ask("/no.Such/Call") == 0, "a call that nobody serves has a message")
         require(ask("/flotilla.v1.Kv/Call") > 0, "the last call has failed")
         wait_for("room again", lambda: held(node) < 1 << 20)
+        # What is no HTTP/2 does: whatever came behind it would pile up unread.
+        connection.call("/flotilla.v1.Kv/Session")
+        connection.frame(DATA, 0, 99_999, b"x")
+        connection.socket.sendall(connection.unsent)
+        wait_for("a broken connection to be closed", lambda: count_closed([connection.socket]) == 1, 30)
 
 
 def held(node):

@@ -53,7 +53,19 @@ class Line:
 
 
 # Each line is said to both, and both must answer the same. {x} keeps keys in one slot.
-DIALOGUE = """
+DIALOGUE = "".join(
+    f"SET e v {before}\n{command} e {time_} {option}\nPERSIST e\n"
+    for command, time_ in (("PEXPIRE", 5_000_000), ("EXPIREAT", 4_000_000_000), ("PEXPIREAT", 4_000_000_000_000))
+    for option in ("", "NX", "XX", "GT", "LT") for before in ("", "EX 1000", "EXAT 5000000000")
+) + """GETEX e PX 5000000
+PERSIST e
+GETEX e EXAT 4000000000
+PEXPIRETIME e
+GETEX e PXAT 4000000000123
+PEXPIRETIME e
+CLUSTER GETKEYSINSLOT 15363 10
+DEL e
+ASKING
 PING
 PING hello
 ECHO hello
@@ -431,6 +443,19 @@ QUIT
 """
 
 
+# What these answer is each server's own, and has the same form.
+FORMS = ["TIME", "LOLWUT", "INFO", "HELLO", "CLIENT ID", "CLIENT INFO", "CLIENT LIST", "COMMAND COUNT", "CLUSTER SLOTS",
+         "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID"]
+
+# Redis 7.0 doesn't have them: as the pages of Valkey say.
+LATER = [("SET e v IFEQ v", b"$-1"), ("SET e v", b"+OK"), ("SET e w IFEQ x", b"$-1"), ("SET e w IFEQ v", b"+OK"),
+         ("DELIFEQ e v", b":0"), ("DELIFEQ e w", b":1"), ("CLIENT SETINFO LIB-NAME x", b"+OK"), ("CLIENT NO-TOUCH ON", b"+OK")]
+
+
+def form(answer):
+    return (answer[0], *map(form, answer[1:])) if isinstance(answer, tuple) else answer[:1]
+
+
 # Said at once, and answered until the connection ends.
 SPEECHES = [
     b"SET k 1\r\nINCR k\r\nGET k\r\n",
@@ -474,6 +499,10 @@ def redis_clients_hear_what_redis_says(engine):
                     for line in (theirs, ours):
                         if version == 3:
                             line.ask("HELLO", "3")
+                    for text in FORMS:
+                        expected, found = (line.ask(*words(text)) for line in (theirs, ours))
+                        if form(expected) != form(found):
+                            different.append(f"RESP{version} {text}: redis {expected!r:.400}, flotilla {found!r:.400}")
                     for text in DIALOGUE.strip().split("\n"):
                         expected, found = (ordered(line.ask(*words(text)), text) for line in (theirs, ours))
                         if expected != found:
@@ -488,6 +517,8 @@ def redis_clients_hear_what_redis_says(engine):
                 require(heard[0] == heard[1], f"{speech} is answered {heard[0]} by redis, and {heard[1]} by flotilla")
             # Writes that come in one packet are carried out in their order, those that answer with a value among them.
             with Line(cluster.group(100)[0].resp_port) as line:
+                for text, expected in LATER:
+                    require((found := line.ask(*words(text))) == expected, f"{text} is answered {found}")
                 for turn in range(50):
                     line.socket.sendall(b"SET k a%d\r\nGETSET k b%d\r\nAPPEND k c\r\nGET k\r\n" % (turn, turn))
                     answers = [line.answer() for _ in range(4)]
@@ -589,7 +620,7 @@ def redis_clients_that_take_nothing_shut_nobody_out(engine):
             line.socket.close()
 
 
-@check(["rocksdb", "mixed"])
+@check(["rocksdb", "lmdb", "sqlite", "mixed"])
 def redis_clients_follow_shards_and_leaders(engine):
     """redis-py's cluster client and Ruby's write while every shard moves and a leader is killed: what they were told is there."""
     import redis

@@ -91,6 +91,8 @@ package enum MetricsPage {
         page.gauge("flotilla_redis_connections", "Connections of Redis' clients.", UInt64(usage.connections))
         page.counter(
             "flotilla_redis_redirects_total", "Commands whose client was sent to another node.", usage.redirects)
+        page.counter(
+            "flotilla_redis_slow_commands_total", "Commands that took as long as those of SLOWLOG.", usage.slow)
         for command in usage.commands {
             page.histogram(
                 "flotilla_redis_command_duration_seconds", "Commands of Redis' clients, from arrival to their answer.",
@@ -105,6 +107,16 @@ package enum MetricsPage {
         page.gauge(
             "flotilla_moves_under_way", "Shards that this group brings home, in its leader.",
             UInt64(status.arrivals.count))
+        for transfer in status.transfers {
+            page.gauge(
+                "flotilla_move_copied_bytes", "What this node has of a shard's first copy.", transfer.copiedBytes,
+                [("shard", "\(transfer.shard)"), ("epoch", "\(transfer.epoch)")])
+        }
+        for transfer in status.transfers {
+            page.gauge(
+                "flotilla_move_size_bytes", "The whole of that copy; 0 until the source has said.", transfer.totalBytes,
+                [("shard", "\(transfer.shard)"), ("epoch", "\(transfer.epoch)")])
+        }
         for move in status.arrivals {
             page.gauge(
                 "flotilla_move_behind_bytes", "Changed at the source, and still to come.", move.behindBytes,

@@ -48,12 +48,16 @@ package struct MemoryUsage: Sendable {
 package struct RedisUsage: Sendable {
     var connections: Int
     var redirects: UInt64
+    var slow: UInt64
     /// Those that went to the group or the node, by their names.
     var commands: [(name: String, latency: DurationHistogram)]
 
-    package init(connections: Int, redirects: UInt64, commands: [(name: String, latency: DurationHistogram)]) {
+    package init(
+        connections: Int, redirects: UInt64, slow: UInt64 = 0, commands: [(name: String, latency: DurationHistogram)]
+    ) {
         self.connections = connections
         self.redirects = redirects
+        self.slow = slow
         self.commands = commands
     }
 }

@@ -55,6 +55,13 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         }
     }
 
+    /// Notices GOAWAY. `NIOHTTP2Handler` says it when it has given a connection up, and from then on keeps what comes unread.
+    private final class Farewell: NIOHTTP2FrameDelegate {
+        private(set) var isSaid = false
+
+        func wroteFrame(_ frame: HTTP2Frame) { if case .goAway = frame.payload { isSaid = true } }
+    }
+
     /// Time passes in such steps. They are counted: a process that was paused blames nobody else for it.
     private static let stepSeconds = 5
     /// A client that has asked nothing for so long makes room; it comes back by itself.
@@ -69,6 +76,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
 
     let limits: Bounds
     private let side: Side
+    private let farewell = Farewell()
     private var context: ChannelHandlerContext?
     private var streams: [HTTP2StreamID: MessageStream] = [:]
     private var due: [MessageStream] = []
@@ -112,13 +120,14 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         // By default 200 pings or cancelled calls in half a minute end a connection, with word that none of its calls was begun. But
         // grpc-go pings with nearly every answer, and all calls may time out or be refused at once.
         whole.controlFrameRateLimit.windowLength = .milliseconds(1)
-        whole.maximumRecentlyResetStreams = streamsMax
+        whole.maximumRecentlyResetStreams = 2 * streamsMax
         var each = NIOHTTP2Handler.StreamConfiguration()
         each.streamResetFrameRateLimit.maximumCount = streamsMax
         each.streamResetFrameRateLimit.windowLength = .milliseconds(10)
         try channel.pipeline.syncOperations.addHandlers(
             NIOHTTP2Handler(
-                mode: connection.serves ? .server : .client, connectionConfiguration: whole, streamConfiguration: each),
+                mode: connection.serves ? .server : .client, frameDelegate: connection.farewell,
+                connectionConfiguration: whole, streamConfiguration: each),
             connection)
     }
 
@@ -138,8 +147,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // Of a frame that has waited for the socket while its stream ended: other calls go on.
-        if error is NIOHTTP2Errors.StreamError || error is NIOHTTP2Errors.NoSuchStream { return }
-        context.close(promise: nil)
+        let isOfStream = error is NIOHTTP2Errors.StreamError || error is NIOHTTP2Errors.NoSuchStream
+        if !isOfStream || farewell.isSaid { context.close(promise: nil) }
     }
 
     /// Answers that are ready leave first.

@@ -29,7 +29,9 @@ struct BenchVerb: AsyncParsableCommand {
                 for its last answer.
                 """)
         var rate: Double?
-        @Option(help: "Streams to each node, 1 to 256.") var streams = 1
+        @Option(
+            name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, 1 to 256.")
+        var streams = 1
 
         func validate() throws {
             if ClusterBench.Work(rawValue: work) == nil { throw ValidationError("--work takes put, get or mix.") }
@@ -44,7 +46,7 @@ struct BenchVerb: AsyncParsableCommand {
             try require("--key-space", keySpace, in: ArgumentLimits.count)
             try require("--zipf", zipf, in: 0...10)
             if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations a second") }
-            try require("--streams", streams, in: 1...256)
+            try require("--connections (--streams)", streams, in: 1...256)
         }
 
         private static func show(_ done: Int) {

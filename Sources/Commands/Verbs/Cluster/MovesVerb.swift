@@ -41,6 +41,8 @@ private struct MovesOutput: Encodable {
         var to: GroupID
         var epoch: UInt64
         var phase: String
+        /// As the source estimates them.
+        var keys: UInt64?
         /// Of the target's leader; absent if it doesn't answer, or hasn't begun.
         var step: String?
         var sinceMs: UInt64?
@@ -71,6 +73,9 @@ private struct MovesOutput: Encodable {
         moves = map.moves.map { shard, move in
             var row = Move(
                 shard: shard, from: move.from, to: move.to, epoch: move.epoch, phase: phaseName(move.phase))
+            row.keys = statuses.filter { $0.gid == move.from }.flatMap(\.shards).filter { $0.shard == shard }.map(
+                \.keys
+            ).max()
             let target = statuses.filter { $0.gid == move.to }
             let arrival = target.flatMap(\.arrivals).first { $0.shard == shard && $0.epoch == move.epoch }
             row.step = arrival?.step.rawValue
@@ -102,11 +107,11 @@ private struct MovesOutput: Encodable {
             text += "no shard is on the move\n"
         } else {
             text += tableText(
-                ["SHARD", "FROM", "TO", "PHASE", "STEP", "COPIED", "RATE", "BEHIND", "SINCE", "LEFT"],
+                ["SHARD", "FROM", "TO", "PHASE", "STEP", "KEYS", "COPIED", "RATE", "BEHIND", "SINCE", "LEFT"],
                 moves.map { move in
                     [
                         "\(move.shard)", move.from == .none ? "given up" : "\(move.from)", "\(move.to)", move.phase,
-                        move.step ?? "-",
+                        move.step ?? "-", move.keys.map { "\($0)" } ?? "-",
                         move.totalBytes.map { "\(humanBytes(move.copiedBytes ?? 0)) of \(humanBytes($0))" } ?? "-",
                         move.bytesPerSecond.map { "\(humanBytes($0))/s" } ?? "-",
                         move.behindBytes.map(humanBytes) ?? "-", move.sinceMs.map(seconds) ?? "-",

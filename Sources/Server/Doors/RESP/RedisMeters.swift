@@ -10,6 +10,7 @@ final class RedisMeters: Sendable {
         /// By the names that `COMMAND` knows.
         var commands: [String: DurationHistogram] = [:]
         var slow = SlowLog()
+        var slowCount: UInt64 = 0
         /// When the last one was noted.
         var slowAt: UInt64 = 0
     }
@@ -31,7 +32,9 @@ final class RedisMeters: Sendable {
         let time = now - min(now, start)
         let isNoted = state.withLock { state in
             state.commands[name, default: DurationHistogram()].record(time)
-            guard time / 1_000 >= SlowLog.microsecondsMin, now >= state.slowAt + Self.slowGap else { return false }
+            guard time / 1_000 >= SlowLog.microsecondsMin else { return false }
+            state.slowCount += 1
+            guard now >= state.slowAt + Self.slowGap else { return false }
             state.slowAt = now
             return true
         }
@@ -53,7 +56,7 @@ final class RedisMeters: Sendable {
 
     var usage: RedisUsage {
         RedisUsage(
-            connections: clients.count, redirects: redirects.value,
+            connections: clients.count, redirects: redirects.value, slow: state.withLock { $0.slowCount },
             commands: state.withLock { $0.commands }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 }
