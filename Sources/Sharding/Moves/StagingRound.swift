@@ -173,6 +173,7 @@ struct ActivationRound: Sendable {
     func wakeAt(in membership: Membership) -> Milliseconds? {
         let idle = membership.members.map(\.incarnation).filter { !asked.contains($0) && !activated.contains($0) }
         let ends = quorumAt.map { [$0 + Self.patience, $0 + Self.fetchPatience] } ?? [began + Self.patience]
-        return (idle.compactMap { restsUntil[$0] } + ends).filter { $0 > lookedAt }.min()
+        // Who has become a member since the last look has not been asked at all.
+        return (idle.map { restsUntil[$0] ?? lookedAt + Self.pause } + ends).filter { $0 > lookedAt }.min()
     }
 }
