@@ -25,18 +25,30 @@ extension FlotillaClient {
         return outcome
     }
 
-    /// The same for who numbers his writes himself; without a stamp it is a session of this client's.
+    /// The same for an event loop.
+    ///
+    /// - Parameters:
+    ///   - stamp: of who numbers his writes himself; without one it is a session of this client's.
+    ///   - done: called once, on any thread, and perhaps before this returns.
     package func transact(
-        _ transaction: KvTransaction, _ stamp: SessionStamp?
-    ) async throws(ClientError) -> KvOutcome {
-        guard let stamp else { return try await transact(transaction) }
-        if let flaw = transaction.flaw ?? stamp.flaw { throw ClientError(.invalidArgument, flaw) }
-        let call = KvCall(
-            .key(transaction.steps[0].key), isWrite: false, changes: true, end: ClientClock.now + options.deadline)
-        guard case .transacted(let outcome) = try await carryOut(call, { _ in .transact(transaction, stamp) }) else {
-            throw Self.confused
+        _ transaction: KvTransaction, _ stamp: SessionStamp?,
+        done: @escaping @Sendable (Result<KvOutcome, ClientError>) -> Void
+    ) {
+        if let flaw = transaction.flaw ?? stamp?.flaw { return done(.failure(ClientError(.invalidArgument, flaw))) }
+        let (key, end) = (transaction.steps[0].key, ClientClock.now + options.deadline)
+        let call =
+            stamp == nil
+            ? KvCall(.key(key), isWrite: !transaction.isRead, end: end)
+            : KvCall(.key(key), isWrite: false, changes: true, end: end)
+        carryOut(call) {
+            .transact(transaction, stamp ?? $0)
+        } done: { result in
+            switch result {
+            case .success(.transacted(let outcome)): done(.success(outcome))
+            case .success: done(.failure(Self.confused))
+            case .failure(let error): done(.failure(error))
+            }
         }
-        return outcome
     }
 
     /// One page of one shard.

@@ -272,7 +272,41 @@ public final class FlotillaClient: Sendable {
         _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Operation
     ) async throws(ClientError) -> KvResponse.Result {
         var call = started
-        var step = state.withLock { call.begin(&$0, now: ClientClock.now, wall: ClientClock.wall) }
+        let step = state.withLock { call.begin(&$0, now: ClientClock.now, wall: ClientClock.wall) }
+        return try await carryOn(&call, from: step, operation)
+    }
+
+    /// The same for who must not wait. It takes a task only if its first attempt doesn't settle it.
+    ///
+    /// - Parameter done: called once, on any thread.
+    func carryOut(
+        _ started: KvCall, _ operation: @escaping @Sendable (SessionStamp?) -> KvRequest.Operation,
+        done: @escaping @Sendable (Result<KvResponse.Result, ClientError>) -> Void
+    ) {
+        @Sendable func persist(_ call: KvCall, from step: KvCall.Step) {
+            Task {
+                var call = call
+                do throws(ClientError) { done(.success(try await carryOn(&call, from: step, operation))) } catch {
+                    done(.failure(error))
+                }
+            }
+        }
+        var call = started
+        let step = state.withLock { call.begin(&$0, now: ClientClock.now, wall: ClientClock.wall) }
+        guard case .ask(let ask) = step, let stream = stream(ask.address) else { return persist(call, from: step) }
+        let waiter = SessionStream.Waiter.callback { [self, call] outcome in
+            var call = call
+            let step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
+            if case .done(let result) = step { done(.success(result)) } else { persist(call, from: step) }
+        }
+        let asked = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation(ask.stamp))
+        stream.send(asked, ask.patience, for: waiter)
+    }
+
+    private func carryOn(
+        _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Operation
+    ) async throws(ClientError) -> KvResponse.Result {
+        var step = first
         while true {
             switch step {
             case .ask(let ask):

@@ -7,8 +7,21 @@ internal import Wire
 /// One pipelined Kv session with one node: whatever has queued goes into one frame; answers are matched by id.
 /// `SessionWindow` decides who is told what.
 final class SessionStream: StreamSpeaker {
+    enum Waiter: Sendable {
+        case task(UnsafeContinuation<AskOutcome, Never>)
+        /// Called on any thread, and never blocks.
+        case callback(@Sendable (AskOutcome) -> Void)
+
+        fileprivate func tell(_ outcome: AskOutcome) {
+            switch self {
+            case .task(let continuation): continuation.resume(returning: outcome)
+            case .callback(let callback): callback(outcome)
+            }
+        }
+    }
+
     private struct State {
-        var window = SessionWindow<UnsafeContinuation<AskOutcome, Never>>()
+        var window = SessionWindow<Waiter>()
         var alarm: Task<Void, Never>?
         /// Taken from the outbox, and how many of them have gone into frames.
         var queued: [KvRequest] = []
@@ -30,21 +43,23 @@ final class SessionStream: StreamSpeaker {
 
     /// Sends the request under an id of the stream's, and waits for the answer.
     func send(_ request: KvRequest, _ patience: Patience) async -> AskOutcome {
+        await withUnsafeContinuation { send(request, patience, for: .task($0)) }
+    }
+
+    func send(_ request: KvRequest, _ patience: Patience, for waiter: Waiter) {
         var request = request
-        return await withUnsafeContinuation { continuation in
-            let id = state.withLock { state -> UInt64? in
-                guard let ticket = state.window.send(continuation, patience, now: ClientClock.now) else { return nil }
-                if let alarm = ticket.alarm { set(alarm, &state) }
-                return ticket.id
-            }
-            guard let id else { return continuation.resume(returning: .notSent) }
-            request.id = id
-            guard outbox.push(request, bytes: request.payloadBytes) else {
-                state.withLock { $0.window.refused(id) }?.resume(returning: .notSent)
-                return
-            }
-            state.withLock { $0.bell }?.ring()
+        let id = state.withLock { state -> UInt64? in
+            guard let ticket = state.window.send(waiter, patience, now: ClientClock.now) else { return nil }
+            if let alarm = ticket.alarm { set(alarm, &state) }
+            return ticket.id
         }
+        guard let id else { return waiter.tell(.notSent) }
+        request.id = id
+        guard outbox.push(request, bytes: request.payloadBytes) else {
+            state.withLock { $0.window.refused(id) }?.tell(.notSent)
+            return
+        }
+        state.withLock { $0.bell }?.ring()
     }
 
     private func run(_ endpoint: Address) async {
@@ -79,8 +94,8 @@ final class SessionStream: StreamSpeaker {
             })
     }
 
-    private static func tell(_ told: [SessionWindow<UnsafeContinuation<AskOutcome, Never>>.Told]) {
-        for (continuation, outcome) in told { continuation.resume(returning: outcome) }
+    private static func tell(_ told: [SessionWindow<Waiter>.Told]) {
+        for (waiter, outcome) in told { waiter.tell(outcome) }
     }
 
     func close() {

@@ -68,6 +68,9 @@ extension KvTransaction {
             if let time = step.action.time, time > Limits.timeMax {
                 return "a key ends at most \(Limits.timeMax) ms from 1970 or from now on, not \(time)"
             }
+            if case .check(_, let count) = step.action, !(0..<steps.count).contains(count) {
+                return "a check can't skip \(count) of \(steps.count) steps"
+            }
             if let limit = step.action.keysMax {
                 guard Slot.isFixed(byPrefix: step.key) else {
                     return
@@ -127,11 +130,14 @@ public enum KeyAction: Sendable, Equatable {
     case list(from: [UInt8], limit: Int)
     /// Deletes keys that begin with the step's key, the first ones first, and answers how many: 0 if there are none left.
     case deleteAll(limit: Int)
+    /// Answers whether the condition holds of the key, as the steps before have left it. If not, so many of the next steps aren't
+    /// taken, and answer that they didn't come about.
+    case check(KeyCondition, orSkip: Int)
 
     public var addsData: Bool {
         switch self {
         case .set, .append, .overwrite, .add, .addDecimal, .copy: true
-        case .read, .delete, .limit, .rename, .list, .deleteAll: false
+        case .read, .delete, .limit, .rename, .list, .deleteAll, .check: false
         }
     }
 
@@ -171,7 +177,7 @@ public enum KeyAction: Sendable, Equatable {
         switch self {
         case .read, .add, .limit, .deleteAll: 0
         case .set(let value, let condition, _): value.count + condition.payloadBytes
-        case .delete(let condition): condition.payloadBytes
+        case .delete(let condition), .check(let condition, _): condition.payloadBytes
         case .append(let value), .overwrite(_, let value), .addDecimal(let value), .list(let value, _): value.count
         case .rename(let other, _), .copy(let other, _): other.count
         }

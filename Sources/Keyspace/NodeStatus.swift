@@ -85,15 +85,18 @@ public struct NodeStatus: Sendable, Equatable {
         public var commands: UInt64
         /// Commands whose client was sent to another node.
         public var redirects: UInt64
+        /// Commands that took long enough for `SLOWLOG`.
+        public var slow: UInt64
         /// Those that were answered, from their arrival on, by the names that `COMMAND` knows.
         public var latencies: [String: DurationHistogram]
 
         public init(
-            connections: UInt64, commands: UInt64, redirects: UInt64, latencies: [String: DurationHistogram] = [:]
+            connections: UInt64, commands: UInt64, redirects: UInt64, slow: UInt64 = 0, latencies: [String: DurationHistogram] = [:]
         ) {
             self.connections = connections
             self.commands = commands
             self.redirects = redirects
+            self.slow = slow
             self.latencies = latencies
         }
     }

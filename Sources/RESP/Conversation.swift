@@ -8,19 +8,24 @@ public struct Conversation: Sendable {
     public struct Reading: Sendable {
         private enum Form {
             case command(Command.Reading)
-            case whole(@Sendable (KvOutcome) -> RESPValue)
+            indirect case whole(@Sendable (KvOutcome) -> RESPValue, [Int: NodeQuestion])
         }
 
         private let form: Form
 
         /// Most are such, and take no memory.
         fileprivate init(of command: @escaping Command.Reading) { form = .command(command) }
-        fileprivate init(_ whole: @escaping @Sendable (KvOutcome) -> RESPValue) { form = .whole(whole) }
+        fileprivate init(asking questions: [Int: NodeQuestion], _ whole: @escaping @Sendable (KvOutcome) -> RESPValue) {
+            form = .whole(whole, questions)
+        }
+
+        /// For the node, once a transaction has been carried out: by the places in its list that their answers take.
+        public var questions: [Int: NodeQuestion] { if case .whole(_, let questions) = form { questions } else { [:] } }
 
         public func callAsFunction(_ outcome: KvOutcome) -> RESPValue {
             switch form {
             case .command(let reading): reading(outcome.answers[...], outcome.time)
-            case .whole(let reading): reading(outcome)
+            case .whole(let reading, _): reading(outcome)
             }
         }
     }
@@ -36,6 +41,8 @@ public struct Conversation: Sendable {
         /// The keys as they are now are to be told with `watches`.
         case watch(KvTransaction)
         case ask(NodeQuestion)
+        /// A transaction without keys, of which only the questions are left to be answered.
+        case complete(Reading)
         /// Others' connections end, and perhaps this one behind the answer.
         case kill(ClientFilter)
         /// The last answer, if there is one, and then the connection ends.
@@ -50,6 +57,8 @@ public struct Conversation: Sendable {
 
     /// Commands of one transaction at most.
     private static let queueMax = 16_384
+    /// Each may have a long answer.
+    private static let questionsMax = 64
     private static let queueBytesMax = 2 * Limits.valueBytesMax
 
     private struct Queued: Sendable {
@@ -60,6 +69,7 @@ public struct Conversation: Sendable {
     private struct Transaction: Sendable {
         var steps: [KeyStep] = []
         var commands: [Queued] = []
+        var questions: [Int: NodeQuestion] = [:]
         var bytes = 0
         /// A command was refused as it came: nothing will be carried out.
         var isBroken = false
@@ -182,11 +192,14 @@ public struct Conversation: Sendable {
         if transaction != nil {
             switch request {
             case .say(let answer): return queue(answer)
-            case .take(_, isAllOrNothing: true, _), .ask:
-                return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
-            case .take(let steps, _, let reading):
+            case .ask(let question):
+                guard !question.goesThroughKeys else {
+                    return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
+                }
+                return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
+            case .take(let steps, let isAllOrNothing, let reading):
                 guard Self.areOfOneSlot(steps) else { return refuse(Self.crossSlot) }
-                return queue(steps, reading)
+                return queue(isAllOrNothing ? Self.checkingFirst(steps) : steps, reading)
             case .turn: break
             }
         }
@@ -382,6 +395,14 @@ public struct Conversation: Sendable {
 
     // MARK: - Transactions
 
+    /// Writes of which all come about or none, among other steps that are taken either way.
+    private static func checkingFirst(_ steps: [KeyStep]) -> [KeyStep] {
+        steps.enumerated().map { place, step in
+            let condition = if case .set(_, let condition, _) = step.action { condition } else { KeyCondition.always }
+            return KeyStep(step.key, .check(condition, orSkip: 2 * steps.count - place - 1))
+        } + steps
+    }
+
     /// What is known already.
     private mutating func queue(_ answer: RESPValue) -> Turn {
         queue([], keeping: answer.payloadBytes) { _, _ in answer }
@@ -389,19 +410,20 @@ public struct Conversation: Sendable {
 
     /// - Parameter bytes: that `reading` keeps.
     private mutating func queue(
-        _ steps: [KeyStep], keeping bytes: Int = 0, _ reading: @escaping Command.Reading
+        _ steps: [KeyStep], keeping bytes: Int = 0, asking question: NodeQuestion? = nil, _ reading: @escaping Command.Reading
     ) -> Turn {
         guard var open = transaction else { return .silence }
         // The only one who has its steps.
         transaction = nil
         open.steps += steps
         open.bytes += KvTransaction(steps).payloadBytes + bytes + 64
+        open.questions[open.commands.count] = question
         open.commands.append(Queued(steps: steps.count, reading: reading))
         defer { transaction = open }
-        guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax else {
-            open.isBroken = true
-            (open.steps, open.commands, open.bytes) = ([], [], 0)
-            return .say(.error("ERR the transaction is too large; it has at most \(Self.queueMax) commands and 16 MiB"))
+        guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax, open.questions.count <= Self.questionsMax else {
+            open = Transaction(isBroken: true)
+            return .say(.error("ERR the transaction is too large; it has at most \(Self.queueMax) commands, \(Self.questionsMax) of them "
+                + "about the server, and 16 MiB"))
         }
         return .say(.text("QUEUED"))
     }
@@ -414,7 +436,7 @@ public struct Conversation: Sendable {
             return .say(.error("EXECABORT Transaction discarded because of previous errors."))
         }
         let commands = open.commands
-        let reading = Reading { outcome in
+        let reading = Reading(asking: open.questions) { outcome in
             var place = 0
             return .array(
                 commands.map { command in
@@ -424,14 +446,14 @@ public struct Conversation: Sendable {
                 })
         }
         guard let first = open.steps.first ?? guards.first.map({ KeyStep($0.key, .read) }) else {
-            return .say(reading(KvOutcome([], time: 0)))
+            return open.questions.isEmpty ? .say(reading(KvOutcome([], time: 0))) : .complete(reading)
         }
         let slot = Slot.of(first.key)
         guard Self.areOfOneSlot(open.steps), guards.allSatisfy({ Slot.of($0.key) == slot }) else {
             return .say(Self.crossSlot)
         }
         let steps = open.steps.isEmpty ? [first] : open.steps
-        return take(KvTransaction(steps, guards: guards), Reading { $0.answers.isEmpty ? .nullArray : reading($0) })
+        return take(KvTransaction(steps, guards: guards), Reading(asking: open.questions) { $0.answers.isEmpty ? .nullArray : reading($0) })
     }
 
     /// What the keys of `Turn.watch` have.

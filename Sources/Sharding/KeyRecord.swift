@@ -43,7 +43,7 @@ extension KeyAction {
     /// False: the key is as before, whatever is answered.
     var writes: Bool {
         switch self {
-        case .read, .list: false
+        case .read, .list, .check: false
         case .overwrite(_, let bytes): !bytes.isEmpty
         default: true
         }
@@ -83,6 +83,7 @@ extension KeyAction {
             guard let sum = before.adding(number) else { return .refused(.overflow) }
             record = KeyRecord(value: sum.text, end: record?.end)
             return .done(true)
+        case .check(let condition, _): return .done(condition.holds(of: record))
         case .rename, .copy, .list, .deleteAll: return .refused(.noSuchKey)
         }
     }

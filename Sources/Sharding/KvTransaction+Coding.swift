@@ -160,6 +160,10 @@ extension KeyAction {
         case .deleteAll(let limit):
             writer.byte(13)
             writer.varint(limit)
+        case .check(let condition, let count):
+            writer.byte(14)
+            condition.encode(to: &writer)
+            writer.varint(UInt64(clamping: count))
         }
     }
 
@@ -181,6 +185,7 @@ extension KeyAction {
         case 11: self = .addDecimal(try reader.blob())
         case 12: self = .list(from: try reader.blob(), limit: Int(clamping: try reader.varint()))
         case 13: self = .deleteAll(limit: Int(clamping: try reader.varint()))
+        case 14: self = .check(try KeyCondition(from: &reader), orSkip: Int(clamping: try reader.varint()))
         default: throw CodingError("transaction")
         }
     }

@@ -61,8 +61,14 @@ struct TransactionRun {
             guard expected.condition.holds(of: key.record) else { return .nothing }
         }
         answers.reserveCapacity(transaction.steps.count)
+        var skipped = 0
         for step in transaction.steps {
-            let answer = try take(step, store)
+            let answer = skipped > 0 ? .done(false) : try take(step, store)
+            if skipped > 0 {
+                skipped -= 1
+            } else if case .check(_, let count) = step.action, !answer.cameAbout {
+                skipped = count
+            }
             answers.append(answer)
             answerBytes += answer.payloadBytes
             if bytes + answerBytes > Limits.transactionBytesMax || answerBytes > Limits.transactionAnswersMax {

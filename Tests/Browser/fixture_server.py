@@ -82,7 +82,7 @@ class Cluster:
             "httpAddress": f"10.0.{gid % 250}.{number + 1}:9{port % 1000 + number:03d}", "startedAt": stamp(self.started), "leaderChanges": 1 + gid % 3,
             "proposalsPending": 0, "snapshotsInstalled": 0, "snapshotsSent": 1,
             "fsync": {"perSecond": 12.0, "p50Ms": 0.4, "p99Ms": 2.1}, "operationsPerSecond": 120.5, "peers": [],
-            "redis": {"connections": 4, "commandsPerSecond": 100.0, "redirectsPerSecond": 0.1, "commands": [
+            "redis": {"connections": 4, "commandsPerSecond": 100.0, "redirectsPerSecond": 0.1, "slowPerSecond": 0.2, "commands": [
                 {"name": "get", "perSecond": 80.0, "p50Ms": 0.4, "p99Ms": 1.5}, {"name": "set", "perSecond": 20.0, "p50Ms": 1.1, "p99Ms": 4.2}]} if gid == 100 else None,
         } for number in range(replicas)]
         for node in nodes:

@@ -64,7 +64,7 @@ import Testing
         let node = first(at(group, "nodes"))
         try expect(node, nodeNames)
         try expect(at(node, "fsync"), "perSecond p50Ms p99Ms")
-        try expect(at(node, "redis"), "connections commandsPerSecond redirectsPerSecond commands")
+        try expect(at(node, "redis"), "connections commandsPerSecond redirectsPerSecond slowPerSecond commands")
         try expect(first(at(node, "redis", "commands")), "name perSecond p50Ms p99Ms")
         try expect(first(at(node, "peers")), "id address roundTripMs heardAgoMs")
         try expect(

@@ -168,14 +168,14 @@ import Testing
         for _ in 0..<10 { slow.record(1_000_000) }
         cluster.change(100, 0) {
             $0.redis = .init(
-                connections: 4, commands: 1_500, redirects: 15,
+                connections: 4, commands: 1_500, redirects: 15, slow: 10,
                 latencies: ["get": slow, "ping": quick, "set": quick])
         }
         cluster.observe(after: 5000)
         let redis = try #require(try cluster.node(100, 0).redis)
         #expect(redis.connections == 4)
         #expect(redis.commandsPerSecond == 100)
-        #expect(redis.redirectsPerSecond == 1)
+        #expect(redis.redirectsPerSecond == 1 && redis.slowPerSecond == 2)
         #expect(redis.commands.map(\.name) == ["get", "set"], "what was answered since, the most frequent first")
         #expect(redis.commands.map(\.perSecond) == [2, 0.2])
         #expect(redis.commands.allSatisfy { $0.p99Ms < 2 }, "what was slow before doesn't count")

@@ -42,6 +42,7 @@ private func tell(_ words: [[UInt8]], _ conversation: inout Conversation, _ answ
     switch turn {
     case .say(let value): check(value, version)
     case .silence, .ask, .kill: break
+    case .complete(let reading): check(reading(KvOutcome([], time: 0)), version)
     case .take(let transaction, _, let reading):
         // What a store would refuse is no business of the protocol's.
         guard transaction.flaw == nil else { return true }
@@ -63,7 +64,7 @@ private func outcome(of transaction: KvTransaction) -> KvOutcome {
     let answers = transaction.steps.map { step -> KeyAnswer in
         switch step.action {
         case .read, .addDecimal: step.key.count % 3 == 0 ? .absent : .value(step.key, end: 9, version: 1)
-        case .set, .delete, .limit, .rename, .copy: .done(step.key.count % 2 == 0)
+        case .set, .delete, .limit, .rename, .copy, .check: .done(step.key.count % 2 == 0)
         case .append, .overwrite: .length(step.key.count)
         case .add(let number): .number(number)
         case .list: .pairs([])

@@ -139,7 +139,31 @@ import Testing
         #expect(say(&said, "EXEC") == .error("EXECABORT Transaction discarded because of previous errors."))
     }
 
+    @Test func aPartWhoseOutcomeIsUnknownIsNotHiddenByOneThatWasRefused() {
+        var said = Conversation(id: 1, password: nil, isProxied: true)
+        guard case .scatter(let parts, _) = said.hear(["DEL", "a", "b", "c", "d", "e"].map(bytes)).turn else {
+            Issue.record("DEL of five slots isn't scattered")
+            return
+        }
+        var scatter = Scatter(parts)
+        #expect(scatter.next() == .ask(0..<4))
+        for (part, code) in [KvError.Code.unavailable, .outcomeUnknown, .unavailable].enumerated() {
+            #expect(scatter.heard(.failure(KvError(code, "no")), of: part) == .wait)
+        }
+        let unknown = KvError(.outcomeUnknown, "no; others of these keys may have been written")
+        #expect(scatter.heard(.success(KvOutcome([.done(true)], time: 0)), of: 3) == .done(.failure(unknown)))
+    }
+
     // MARK: - Bounds
+
+    @Test func aTransactionHasFewQuestionsToTheNode() throws {
+        var said = conversation()
+        for line in ["MULTI", "GET k", "TIME"] { _ = say(&said, line) }
+        #expect(try #require(take(&said, "EXEC")).1.questions == [1: .time])
+        _ = say(&said, "MULTI")
+        #expect((0..<65).count { _ in say(&said, "CLIENT LIST") == .text("QUEUED") } == 64)
+        #expect(say(&said, "EXEC") == .error("EXECABORT Transaction discarded because of previous errors."))
+    }
 
     @Test func aTransactionKeepsNoMoreThanIsCounted() {
         var said = conversation()

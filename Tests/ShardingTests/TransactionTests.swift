@@ -101,6 +101,16 @@ import Testing
         #expect(try take(bench, [("k", .addDecimal(bytes("1e4932")))]) == [.refused(.overflow)])
     }
 
+    @Test func aCheckThatFailsSkipsItsStepsAndNoOthers() throws {
+        let bench = try Bench.group()
+        let steps: [(String, KeyAction)] = [
+            ("k", .check(.absent, orSkip: 2)), ("k", .check(.absent, orSkip: 2)), ("k", .add(10)), ("k", .add(1)),
+        ]
+        #expect(try take(bench, steps) == [.done(true), .done(true), .number(10), .number(11)])
+        #expect(try take(bench, steps) == [.done(false), .done(false), .done(false), .number(12)])
+        for count in [-1, 1] { #expect(KvTransaction([KeyStep([1], .check(.absent, orSkip: count))]).flaw != nil) }
+    }
+
     @Test func manyKeysOfATagAreListedAndDeletedTogether() throws {
         let bench = try Bench.group()
         for number in 0..<600 {

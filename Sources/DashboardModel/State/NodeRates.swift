@@ -26,6 +26,7 @@ struct NodeRates: Sendable, Equatable {
     /// Of Redis' clients.
     private(set) var commandsPerSecond = 0.0
     private(set) var redirectsPerSecond = 0.0
+    private(set) var slowCommandsPerSecond = 0.0
     /// Only those that were answered, by their names.
     private(set) var commands: [String: Requests] = [:]
     /// Only shards that were asked for something.
@@ -57,6 +58,7 @@ struct NodeRates: Sendable, Equatable {
             let old = earlier.map { $0.redis ?? redis }
             commandsPerSecond = perSecond(redis.commands.since(old?.commands ?? 0))
             redirectsPerSecond = perSecond(redis.redirects.since(old?.redirects ?? 0))
+ slowCommandsPerSecond = perSecond(redis.slow.since(old?.slow ?? 0))
             for (name, total) in redis.latencies {
                 let latency = old?.latencies[name].map { total.since($0) } ?? total
                 guard latency.count > 0 else { continue }

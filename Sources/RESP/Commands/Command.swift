@@ -193,6 +193,14 @@ public enum NodeQuestion: Sendable, Equatable {
     case flush
     /// A token for `FLOTILLA.SESSION`.
     case newSession
+
+    /// A transaction couldn't show it what its steps so far have done.
+    var goesThroughKeys: Bool {
+        switch self {
+        case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
+        case .time, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession: false
+        }
+    }
 }
 
 /// Whom `CLIENT LIST` and `CLIENT INFO` are about.

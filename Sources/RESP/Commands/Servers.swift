@@ -32,8 +32,8 @@ extension Command {
         server("cluster", -2, "Which node serves which slots.", make: none).with(cluster),
         server("command", -1, "What commands there are.") { _ in .say(.array(sorted.map(\.description))) }
             .with(commands),
-        server("flushall", -1, "Deletes all keys of this node, if it was started so.", make: flush),
-        server("flushdb", -1, "Deletes all keys of this node, if it was started so.", make: flush),
+        Command("flushall", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.", make: flush),
+        Command("flushdb", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.", make: flush),
         server("flotilla.session", -2, "Lets a write be sent again without being carried out twice.", make: session),
     ]
 
@@ -121,14 +121,15 @@ extension Command {
     private static let commands = [
         server("command|count", 2, "How many there are.") { _ in .say(.integer(all.count)) },
         server("command|list", -2, "Their names.") { words throws(CommandError) in
-            guard !words.isAtEnd else { return .say(.array(sorted.map { .string($0.name) })) }
+            let names = sorted.flatMap { [$0.name] + $0.subcommands.values.map(\.name).sorted() }
+            guard !words.isAtEnd else { return .say(.array(names.map { .string($0) })) }
             guard words.left == 3, try words.word() == "FILTERBY" else { throw .syntax }
             let (filter, value) = (try words.word(), try words.pattern())
             guard ["PATTERN", "MODULE", "ACLCAT"].contains(filter) else { throw .syntax }
             // There are neither modules nor categories.
             let pattern = Glob(value)
-            let found = filter == "PATTERN" ? sorted.filter { pattern.matches(Array($0.name.utf8)) } : []
-            return .say(.array(found.map { .string($0.name) }))
+            let found = filter == "PATTERN" ? names.filter { pattern.matches(Array($0.utf8)) } : []
+            return .say(.array(found.map { .string($0) }))
         },
         server("command|info", -2, "What clients need to know of commands.") { words throws(CommandError) in
             let names = try words.names()

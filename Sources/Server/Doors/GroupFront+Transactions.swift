@@ -11,6 +11,8 @@ extension GroupFront {
     struct Submission {
         fileprivate(set) var proposals: [Proposal<GroupReply>] = []
         fileprivate(set) var reads: [ClientRead] = []
+        /// When it came, of `HostClock.nanoseconds`.
+        let start = HostClock.nanoseconds()
         /// Told true before several reads are answered one behind the other, and false after them.
         var isReading: (@Sendable (Bool) -> Void)?
     }
@@ -62,13 +64,8 @@ extension GroupFront {
         }
         let shard = shard(ofKey: transaction.steps[0].key)
         let pending = NodeMetrics.Pending(
-            operation: transaction.isRead ? .get : .transact, shard: shard, start: HostClock.nanoseconds())
-        let finish = { @Sendable [node] (result: Result<KvOutcome, KvError>) in
-            var error: KvError?
-            if case .failure(let refusal) = result { error = refusal }
-            node.metrics.answered(pending, error, at: HostClock.nanoseconds())
-            done(result)
-        }
+            operation: transaction.isRead ? .get : .transact, shard: shard, start: submission.start)
+        let finish = Finish(metrics: node.metrics, pending: pending, done: done)
         if transaction.isRead {
             submission.reads.append(
                 ClientRead { result in
@@ -135,9 +132,21 @@ extension GroupFront {
         return true
     }
 
-    private typealias Finish = @Sendable (Result<KvOutcome, KvError>) -> Void
+    /// Counts an answer, and gives it. A closure would take memory of its own.
+    private struct Finish: Sendable {
+        let metrics: NodeMetrics
+        let pending: NodeMetrics.Pending
+        let done: @Sendable (Result<KvOutcome, KvError>) -> Void
 
-    private func answer(_ result: ProposalResult<GroupReply>, _ finish: @escaping Finish) {
+        func callAsFunction(_ result: Result<KvOutcome, KvError>) {
+            var error: KvError?
+            if case .failure(let refusal) = result { error = refusal }
+            metrics.answered(pending, error, at: HostClock.nanoseconds())
+            done(result)
+        }
+    }
+
+    private func answer(_ result: ProposalResult<GroupReply>, _ finish: Finish) {
         switch result {
         case .applied(_, .transacted(let outcome)): finish(.success(outcome))
         case .applied(_, .forgotten):
@@ -155,14 +164,14 @@ extension GroupFront {
         }
     }
 
-    private func refuse(_ refusal: KeyRefusal, _ finish: @escaping Finish) {
+    private func refuse(_ refusal: KeyRefusal, _ finish: Finish) {
         guard case .frozen(let shard) = refusal else { return finish(.failure(error(refusal))) }
         source.whenDecided(shard) { finish(.failure(self.error($0, of: shard.shard))) }
     }
 
     /// False: it isn't in memory, and nothing was answered.
     private func answer(
-        _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: @escaping Finish
+        _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: Finish
     ) -> Bool {
         do throws(EngineError) { try read(transaction, result, isLast: isLast, finish) } catch {
             if error == ClientRead.notInMemory { return false }
@@ -172,7 +181,7 @@ extension GroupFront {
     }
 
     private func read(
-        _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: @escaping Finish
+        _ transaction: KvTransaction, _ result: ReadResult, isLast: Bool, _ finish: Finish
     ) throws(EngineError) {
         guard case .ready(let snapshot) = result else { return finish(.failure(readFailure(result))) }
         let reader = GroupReader(node.layout, in: snapshot)

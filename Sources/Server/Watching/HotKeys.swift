@@ -1,5 +1,6 @@
 internal import Keyspace
 internal import RaftHost
+internal import RaftLog
 internal import Synchronization
 internal import Telemetry
 
@@ -16,6 +17,8 @@ final class HotKeys: Sendable {
 
     private struct State {
         var current = FrequentItems(capacity: HotKeys.keysMax)
+        /// The system's would cost a call to it.
+        var random = SplitMix64(seed: .random(in: .min ... .max))
         var began: UInt64 = 0
         var last: [HotKey] = []
 
@@ -36,7 +39,7 @@ final class HotKeys: Sendable {
     func note(isWrite: Bool, _ key: () -> [UInt8]) {
         guard left.subtract(1, ordering: .relaxed).newValue <= 0 else { return }
         // Not every 32nd: clients do the same things in turn.
-        left.store(Int.random(in: 1...Self.gapMax), ordering: .relaxed)
+        left.store(state.withLock { Int.random(in: 1...Self.gapMax, using: &$0.random) }, ordering: .relaxed)
         let (now, key) = (HostClock.monotonic(), key())
         // What nobody can have written needn't be remembered.
         guard key.count <= Limits.keyBytesMax else { return }

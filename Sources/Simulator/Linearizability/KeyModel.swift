@@ -66,12 +66,16 @@ struct KeyModel {
                 else { return (present, .transacted([], time: time, isCarriedOut: false)) }
             }
             var (contents, answers): (Contents, [KeyAnswer]) = (before, [])
-            for step in transaction.steps {
+            while answers.count < transaction.steps.count {
+                let step = transaction.steps[answers.count]
                 let answer = execute(step, on: &contents, at: time)
                 contents = contents.filter { !$0.value.isOver(at: time) }
                 answers.append(answer)
                 if transaction.isAllOrNothing, !answer.cameAbout, step.action != .delete() {
                     return (present, .transacted(answers, time: time, isCarriedOut: false))
+                }
+                if case .check(_, let count) = step.action, !answer.cameAbout {
+                    answers += transaction.steps[answers.count...].prefix(count).map { _ in .done(false) }
                 }
             }
             return (transaction.isRead ? present : contents, .transacted(answers, time: time))
@@ -155,6 +159,7 @@ struct KeyModel {
             let value = Array("\(sum / 2)\(sum % 2 == 0 ? "" : ".5")".utf8)
             held = Held(value: value, end: held?.end)
             return .value(value, end: held?.end)
+        case .check(let condition, _): return .done(condition.holds(of: held) == true)
         case .read, .rename, .copy, .list, .deleteAll: return held.map { .value($0.value, end: $0.end) } ?? .absent
         }
     }

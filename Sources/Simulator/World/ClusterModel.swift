@@ -166,6 +166,7 @@ struct ClusterModel {
                 guard answer.hasChanged else { continue }
                 switch step.action {
                 case .rename(let other, _), .copy(let other, _): wrote(other)
+                case .check: continue
                 case .deleteAll:
                     for name in versions.keys where name.starts(with: step.key) && values[name] == nil { wrote(name) }
                 default: break

@@ -68,7 +68,12 @@ extension World {
             case 0..<3: KvTransaction([KeyStep(a, .read), KeyStep(b, .read), KeyStep(c, .read)])
             case 3: KvTransaction([KeyStep(prefix, .list(from: [], limit: Int(pick([1, 2, 10])))), KeyStep(a, .read)])
             case 4: KvTransaction([KeyStep(prefix, .deleteAll(limit: Int(pick([1, 2])))), KeyStep(b, .read)])
-            case 5, 6:
+            case 5:
+                KvTransaction([
+                    KeyStep(a, .check(.absent, orSkip: 2)), KeyStep(b, .check(.absent, orSkip: 1)),
+                    KeyStep(a, .set(value: value)), KeyStep(a, .read),
+                ])
+            case 6:
                 KvTransaction(
                     [KeyStep(a, .set(value: value, if: .absent)), KeyStep(b, .set(value: value, if: .absent))],
                     isAllOrNothing: true)

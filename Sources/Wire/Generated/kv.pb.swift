@@ -691,6 +691,14 @@ public nonisolated struct Flotilla_V1_KeyStep: Sendable {
     set {action = .deleteAll(newValue)}
   }
 
+  public var check: Flotilla_V1_CheckKey {
+    get {
+      if case .check(let v)? = action {return v}
+      return Flotilla_V1_CheckKey()
+    }
+    set {action = .check(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Action: Equatable, Sendable {
@@ -713,10 +721,36 @@ public nonisolated struct Flotilla_V1_KeyStep: Sendable {
     case list(Flotilla_V1_ListKeys)
     /// The same, which go; the answer is a number, and 0 if there are none left.
     case deleteAll(Flotilla_V1_DeleteKeys)
+    case check(Flotilla_V1_CheckKey)
 
   }
 
   public init() {}
+}
+
+/// Answers whether a condition holds, after the steps before it.
+public nonisolated struct Flotilla_V1_CheckKey: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var `if`: Flotilla_V1_KeyCondition {
+    get {_if ?? Flotilla_V1_KeyCondition()}
+    set {_if = newValue}
+  }
+  /// Returns true if ``if`` has been explicitly set.
+  public var hasIf: Bool {self._if != nil}
+  /// Clears the value of ``if``. Subsequent reads from it will return its default value.
+  public mutating func clearIf() {self._if = nil}
+
+  /// If it doesn't, so many of the next steps aren't taken, and answer that they weren't done.
+  public var orSkip: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _if: Flotilla_V1_KeyCondition? = nil
 }
 
 public nonisolated struct Flotilla_V1_ListKeys: Sendable {
@@ -2069,7 +2103,7 @@ nonisolated extension Flotilla_V1_KeyRecord: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".KeyStep"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}read\0\u{1}set\0\u{1}delete\0\u{1}append\0\u{1}overwrite\0\u{1}add\0\u{1}limit\0\u{1}rename\0\u{1}copy\0\u{3}add_decimal\0\u{1}list\0\u{3}delete_all\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}read\0\u{1}set\0\u{1}delete\0\u{1}append\0\u{1}overwrite\0\u{1}add\0\u{1}limit\0\u{1}rename\0\u{1}copy\0\u{3}add_decimal\0\u{1}list\0\u{3}delete_all\0\u{1}check\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2219,6 +2253,19 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
           self.action = .deleteAll(v)
         }
       }()
+      case 14: try {
+        var v: Flotilla_V1_CheckKey?
+        var hadOneofValue = false
+        if let current = self.action {
+          hadOneofValue = true
+          if case .check(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.action = .check(v)
+        }
+      }()
       default: break
       }
     }
@@ -2281,6 +2328,10 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
       guard case .deleteAll(let v)? = self.action else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
     }()
+    case .check?: try {
+      guard case .check(let v)? = self.action else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+    }()
     case nil: break
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -2289,6 +2340,45 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
   public static func ==(lhs: Flotilla_V1_KeyStep, rhs: Flotilla_V1_KeyStep) -> Bool {
     if lhs.key != rhs.key {return false}
     if lhs.action != rhs.action {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_CheckKey: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".CheckKey"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}if\0\u{3}or_skip\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._if) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.orSkip) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._if {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if self.orSkip != 0 {
+      try visitor.visitSingularUInt32Field(value: self.orSkip, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_CheckKey, rhs: Flotilla_V1_CheckKey) -> Bool {
+    if lhs._if != rhs._if {return false}
+    if lhs.orSkip != rhs.orSkip {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

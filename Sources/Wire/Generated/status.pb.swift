@@ -450,6 +450,9 @@ public nonisolated struct Flotilla_V1_RedisMetrics: Sendable {
   /// Those that were answered, by their names.
   public var commandsByName: [Flotilla_V1_RedisCommandMetrics] = []
 
+  /// Those that took long enough for SLOWLOG.
+  public var slow: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1312,7 +1315,7 @@ nonisolated extension Flotilla_V1_HotKey: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Flotilla_V1_RedisMetrics: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RedisMetrics"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}connections\0\u{1}commands\0\u{1}redirects\0\u{3}commands_by_name\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}connections\0\u{1}commands\0\u{1}redirects\0\u{3}commands_by_name\0\u{1}slow\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1324,6 +1327,7 @@ nonisolated extension Flotilla_V1_RedisMetrics: SwiftProtobuf.Message, SwiftProt
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.commands) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.redirects) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.commandsByName) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.slow) }()
       default: break
       }
     }
@@ -1342,6 +1346,9 @@ nonisolated extension Flotilla_V1_RedisMetrics: SwiftProtobuf.Message, SwiftProt
     if !self.commandsByName.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.commandsByName, fieldNumber: 4)
     }
+    if self.slow != 0 {
+      try visitor.visitSingularUInt64Field(value: self.slow, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1350,6 +1357,7 @@ nonisolated extension Flotilla_V1_RedisMetrics: SwiftProtobuf.Message, SwiftProt
     if lhs.commands != rhs.commands {return false}
     if lhs.redirects != rhs.redirects {return false}
     if lhs.commandsByName != rhs.commandsByName {return false}
+    if lhs.slow != rhs.slow {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -66,6 +66,9 @@ extension KeyAction {
         case .addDecimal(let number): self = .addDecimal(number.array)
         case .list(let list): self = .list(from: list.from.array, limit: Int(list.limit))
         case .deleteAll(let delete): self = .deleteAll(limit: Int(delete.limit))
+        case .check(let check):
+            guard let condition = KeyCondition(check.if) else { return nil }
+            self = .check(condition, orSkip: Int(check.orSkip))
         case nil: return nil
         }
     }
@@ -115,6 +118,11 @@ extension KeyAction {
             var delete = Flotilla_V1_DeleteKeys()
             delete.limit = UInt32(clamping: limit)
             return .deleteAll(delete)
+        case .check(let condition, let count):
+            var check = Flotilla_V1_CheckKey()
+            if let condition = condition.wire { check.if = condition }
+            check.orSkip = UInt32(clamping: count)
+            return .check(check)
         }
     }
 }

@@ -3,7 +3,10 @@ internal import Synchronization
 
 /// What other threads have found for a connection, until its event loop takes it over.
 final class RedisArrivals: Sendable {
-    typealias Arrival = (number: Int, finish: RedisConnection.Finish)
+    struct Arrival {
+        var number: Int
+        var finish: RedisConnection.Finish
+    }
 
     private struct State {
         var list: [Arrival] = []
@@ -20,6 +23,8 @@ final class RedisArrivals: Sendable {
     }
 
     private static let gatheringMax: UInt64 = 1_000_000
+    /// Of a pipeline's commands.
+    private static let usualCount = 16
     private let state = Mutex(State())
     private let tell: @Sendable () -> Void
 
@@ -28,7 +33,7 @@ final class RedisArrivals: Sendable {
 
     func add(_ number: Int, _ finish: RedisConnection.Finish) {
         let tells = state.withLock { state in
-            state.list.append((number, finish))
+            state.list.append(Arrival(number: number, finish: finish))
             guard !state.isToldOf else { return false }
             // What is long makes room as soon as it has left, and where each has to be read from the disk, it takes long.
             let waits = state.gatheringSince.map { HostClock.nanoseconds() < $0 + Self.gatheringMax } ?? false
@@ -40,6 +45,7 @@ final class RedisArrivals: Sendable {
     /// Told true before answers come one behind the other, and false after them.
     func gather(_ isGathering: Bool) {
         let tells = state.withLock { state in
+            if isGathering { state.list.reserveCapacity(Self.usualCount) }
             state.gatheringSince = isGathering ? HostClock.nanoseconds() : nil
             return !isGathering && state.tells()
         }

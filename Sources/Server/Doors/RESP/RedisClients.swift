@@ -65,12 +65,13 @@ final class RedisClients: Sendable {
     func text(_ choice: ClientChoice, for own: Int64) -> String {
         func word(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
         let now = HostClock.monotonic()
-        let clients = state.withLock { $0.clients }.filter { id, _ in
-            switch choice {
-            case .all: true
-            case .own: id == own
-            case .some(let ids): ids.contains(id)
-            }
+        var clients = state.withLock { $0.clients }
+        switch choice {
+        case .all: break
+        case .own: clients = clients[own].map { [own: $0] } ?? [:]
+        case .some(let ids):
+            let meant = Set(ids)
+            clients = clients.filter { meant.contains($0.key) }
         }
         return clients.sorted { $0.key < $1.key }.map { id, client in
             "id=\(id) addr=\(client.address) laddr=\(client.localAddress) name=\(word(client.name)) "

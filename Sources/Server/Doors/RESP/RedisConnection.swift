@@ -21,8 +21,6 @@ final class RedisConnection: ChannelInboundHandler {
     private static let answersMax = 1_024
     /// Bytes of answers that may be on their way at once.
     private static let answerBytesMax = 16 << 20
-    /// Whatever was expected of them: beyond this nothing more is read for the client.
-    private static let loadMax = 64 << 20
     /// Commands that other nodes carry out at once: nobody knows how long their answers will be.
     private static let askedMax = 16
     /// A thousand shorter answers are next to nothing.
@@ -48,7 +46,8 @@ final class RedisConnection: ChannelInboundHandler {
         var answer: RESPValue?
         var watched: KvTransaction?
         /// What another node may be asked, if this one can't.
-        var asked: (transaction: KvTransaction, stamp: SessionStamp?)?
+        var asked: KvTransaction?
+        var stamp: SessionStamp?
         /// Of the protocol, as the command came.
         var version = 2
         /// What `load` has of the answer.
@@ -103,38 +102,6 @@ final class RedisConnection: ChannelInboundHandler {
         }
     }
 
-    /// Bytes of answers that were read and have not left: known to those who read, before they read the next one, for this
-    /// client and for all.
-    private final class Load: Sendable {
-        private let bytes = Atomic<Int>(0)
-        private let memory: MemoryLedger
-        private let holder: MemoryAccount.Holder
-
-        init(_ memory: MemoryLedger, _ holder: MemoryAccount.Holder) {
-            self.memory = memory
-            self.holder = holder
-        }
-
-        // What comes for a client that is gone doesn't leave.
-        deinit { memory.give(bytes.load(ordering: .relaxed), from: holder) }
-
-        func add(_ more: Int) {
-            guard more > 0 else { return }
-            bytes.add(more, ordering: .relaxed)
-            memory.charge(more, for: holder)
-        }
-
-        func remove(_ less: Int) {
-            guard less > 0 else { return }
-            bytes.subtract(less, ordering: .relaxed)
-            memory.give(less, from: holder)
-        }
-
-        var isFull: Bool {
-            bytes.load(ordering: .relaxed) >= RedisConnection.loadMax || memory.refuses(holder)
-        }
-    }
-
     private let desk: RedisDesk
     private let gate: ConnectionGate
     /// While the connection is open: it holds this one.
@@ -146,7 +113,7 @@ final class RedisConnection: ChannelInboundHandler {
     private var number: ConnectionTable.Number?
     private let id: Int64
     private let holder: MemoryAccount.Holder
-    private let load: Load
+    private let load: AnswerLoad
     private let isFull: @Sendable () -> Bool
 
     /// Of commands whose answers have not left, in their order.
@@ -188,7 +155,7 @@ final class RedisConnection: ChannelInboundHandler {
         self.gate = gate
         id = desk.meters.clients.number()
         holder = Self.holders | UInt64(id)
-        let load = Load(desk.memory, holder)
+        let load = AnswerLoad(desk.memory, holder)
         (self.load, isFull) = (load, { load.isFull })
         conversation = Conversation(id: id, password: desk.password, isProxied: desk.proxy != nil)
     }
@@ -309,6 +276,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// Takes commands as they have come. True: there may be more, and there was no room for their answers.
     private func take(_ context: ChannelHandlerContext) -> Bool {
+        guard next != nil || decoder.heldBytes > 0 || hasHeardAll else { return false }
         // What has come together goes to the group together.
         var submission = GroupFront.Submission()
         submission.isReading = { [arrivals] in arrivals?.gather($0) }
@@ -317,7 +285,7 @@ final class RedisConnection: ChannelInboundHandler {
         defer { if hasHeard { desk.meters.clients.heard(conversation) } }
         while !isEnding, isOpen {
             guard hasRoom(context) else { return true }
-            guard let (turn, isMuted) = next.take() ?? hear() else { return false }
+            guard let (turn, isMuted) = next.take() ?? hear(at: submission.start) else { return false }
             hasHeard = true
             guard start(turn, isMuted, context, &submission) else {
                 next = (turn, isMuted)
@@ -329,7 +297,7 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     /// The next command, if there is one and it may be understood now.
-    private func hear() -> (turn: Conversation.Turn, isMuted: Bool)? {
+    private func hear(at now: UInt64) -> (turn: Conversation.Turn, isMuted: Bool)? {
         // What a connection watches must be known before its next command is understood.
         guard running == 0 || kind != .alone else { return nil }
         do throws(ProtocolError) {
@@ -338,7 +306,7 @@ final class RedisConnection: ChannelInboundHandler {
                 return nil
             }
             self.words = words
-            heardAt = HostClock.nanoseconds()
+            heardAt = now
             desk.meters.commands.add()
             return conversation.hear(words)
         } catch {
@@ -385,32 +353,30 @@ final class RedisConnection: ChannelInboundHandler {
         case .take(let transaction, var stamp, let reading):
             let isElsewhere = desk.isElsewhere(transaction.steps[0].key)
             // Nothing keeps writes to other nodes in their order.
-            let kind = transaction.isRead ? Kind.reads : isElsewhere ? .alone : .writes
+            var kind = transaction.isRead ? Kind.reads : isElsewhere ? .alone : .writes
+            if !reading.questions.isEmpty { kind = .alone }
             guard mayStart(kind), !isElsewhere || running < Self.askedMax else { return false }
             stamp?.origin = origin.rawValue
             let one = Owed(reading: reading, key: transaction.steps[0].key, isMuted: isMuted)
-            if desk.proxy != nil, !isElsewhere { one.asked = (transaction, stamp) }
-            let tell = begin(kind, one)
+            if desk.proxy != nil, !isElsewhere { (one.asked, one.stamp) = (transaction, stamp) }
+            let tell = teller(begin(kind, one))
             if isElsewhere { return ask(transaction, stamp, tell) }
-            isHeldUp = !desk.front.transact(transaction, stamp, isFull: isFull, in: &submission) {
-                tell(.outcome($0))
-            }
+            isHeldUp = !desk.front.transact(transaction, stamp, isFull: isFull, in: &submission, done: tell)
         case .scatter(let parts, let reading):
             guard mayStart(.alone) else { return false }
-            let tell = begin(.alone, Owed(reading: reading, isMuted: isMuted))
-            Task { [desk, load] in
-                guard let proxy = desk.proxy else { return }
-                tell(.outcome(await proxy.carryOut(parts.map { ($0.transaction, $0.places) }, isFull: { load.isFull })))
-            }
+            desk.proxy?.carryOut(parts, isFull: isFull, done: teller(begin(.alone, Owed(reading: reading, isMuted: isMuted))))
+        case .complete(let reading):
+            guard mayStart(.alone) else { return false }
+            teller(begin(.alone, Owed(reading: reading, isMuted: isMuted)))(.success(KvOutcome([], time: 0)))
         case .watch(let transaction):
             guard mayStart(.alone) else { return false }
             let one = Owed(
                 key: transaction.steps[0].key, isMuted: isMuted)
             one.watched = transaction
-            if desk.proxy != nil { one.asked = (transaction, nil) }
-            let tell = begin(.alone, one)
+            if desk.proxy != nil { one.asked = transaction }
+            let tell = teller(begin(.alone, one))
             if desk.isElsewhere(transaction.steps[0].key) { return ask(transaction, nil, tell) }
-            _ = desk.front.transact(transaction, in: &submission) { tell(.outcome($0)) }
+            _ = desk.front.transact(transaction, in: &submission, done: tell)
         case .kill(let filter):
             guard mayStart(.alone) else { return false }
             let (answer, endsItself) = desk.meters.clients.kill(filter, by: id)
@@ -418,46 +384,57 @@ final class RedisConnection: ChannelInboundHandler {
             if endsItself { isEnding = true }
         case .ask(let question):
             guard mayStart(.alone) else { return false }
-            let tell = begin(.alone, Owed(isMuted: isMuted))
-            Task { [desk, id, load] in
-                let counted = Atomic<Int>(0)
-                let (answer, isLast) = await desk.answer(question, to: id) { bytes in
-                    guard !load.isFull else { return false }
-                    load.add(bytes)
-                    counted.add(bytes, ordering: .relaxed)
-                    return true
-                }
-                tell(.answer(answer, counted: counted.load(ordering: .relaxed), isLast: isLast))
+            if let answer = desk.answerAtOnce(question, to: id) {
+                add(answer, isMuted: isMuted)
+            } else {
+                findOut(begin(.alone, Owed(isMuted: isMuted))) { [desk, id] in await desk.answer(question, to: id, counts: $0) }
             }
         }
         return true
     }
 
+    /// What takes many reads, or questions to other nodes, is found out beside the loop.
+    private func findOut(
+        _ number: Int, _ body: @escaping @Sendable (_ counts: @escaping (Int) -> Bool) async -> (RESPValue, isLast: Bool)
+    ) {
+        Task { [arrivals, load] in
+            let counted = Atomic<Int>(0)
+            let (answer, isLast) = await body { bytes in
+                guard !load.isFull else { return false }
+                load.add(bytes)
+                counted.add(bytes, ordering: .relaxed)
+                return true
+            }
+            arrivals?.add(number, .answer(answer, counted: counted.load(ordering: .relaxed), isLast: isLast))
+        }
+    }
+
     /// Has another node carry it out.
-    private func ask(
-        _ transaction: KvTransaction, _ stamp: SessionStamp?, _ tell: @escaping @Sendable (Finish) -> Void
-    ) -> Bool {
-        Task { [desk, load] in
-            guard let proxy = desk.proxy, !load.isFull else { return tell(.outcome(.failure(GroupFront.crowded))) }
-            tell(.outcome(await proxy.carryOut(transaction, stamp)))
+    private func ask(_ transaction: KvTransaction, _ stamp: SessionStamp?, _ tell: @escaping RedisProxy.Done) -> Bool {
+        if let proxy = desk.proxy, !load.isFull {
+            proxy.carryOut(transaction, stamp, done: tell)
+        } else {
+            tell(.failure(GroupFront.crowded))
         }
         return true
     }
 
-    /// - Returns: what any thread may call when the command has come to something.
-    private func begin(_ kind: Kind, _ one: Owed) -> @Sendable (Finish) -> Void {
+    /// - Returns: the command's number.
+    private func begin(_ kind: Kind, _ one: Owed) -> Int {
         let number = first + owed.count
         owed.append(one)
         one.version = conversation.version
         one.command = (conversation.lastCommand, Words(words), heardAt)
         running += 1
         self.kind = kind
-        return teller(number)
+        return number
     }
 
-    private func teller(_ number: Int) -> @Sendable (Finish) -> Void {
-        { [arrivals, load] finish in
-            if case .outcome = finish { load.add(finish.bytes) }
+    /// What any thread may call when a command has come to something.
+    private func teller(_ number: Int) -> RedisProxy.Done {
+        { [arrivals, load] result in
+            let finish = Finish.outcome(result)
+            load.add(finish.bytes)
             arrivals?.add(number, finish)
         }
     }
@@ -478,14 +455,14 @@ final class RedisConnection: ChannelInboundHandler {
     // MARK: - Answers
 
     private func arrive(_ context: ChannelHandlerContext) {
-        for (number, finish) in arrivals?.take() ?? [] {
-            guard owed.indices.contains(number - first) else { continue }
-            finished(number, finish, context)
+        let now = HostClock.nanoseconds()
+        for arrival in arrivals?.take() ?? [] where owed.indices.contains(arrival.number - first) {
+            finished(arrival.number, arrival.finish, at: now)
         }
         if isOpen { work(context) }
     }
 
-    private func finished(_ number: Int, _ finish: Finish, _ context: ChannelHandlerContext) {
+    private func finished(_ number: Int, _ finish: Finish, at now: UInt64) {
         let one = owed[number - first]
         one.bytes += finish.bytes
         let answer: RESPValue
@@ -499,13 +476,16 @@ final class RedisConnection: ChannelInboundHandler {
             } else {
                 answer = one.reading?(outcome) ?? .ok
             }
+            if case .array(let answers) = answer, let questions = one.reading?.questions, !questions.isEmpty {
+                return findOut(number) { [desk, id] in (await desk.complete(answers, questions, for: id, counts: $0), false) }
+            }
         case .outcome(.failure(let error)):
             if let asked = one.asked, error.code.leavesItToOthers {
                 one.asked = nil
                 // Others that were sent after it may have been carried out: it must not come after them.
                 if kind == .reads || number == first + owed.count - 1 {
                     isHeldUp = true
-                    _ = ask(asked.transaction, asked.stamp, teller(number))
+                    _ = ask(asked, one.stamp, teller(number))
                     return
                 }
             }
@@ -515,7 +495,7 @@ final class RedisConnection: ChannelInboundHandler {
             answer = refusal
         }
         if let command = one.command {
-            desk.meters.answered(command.name, since: command.start, of: id) { command.words.shortened }
+            desk.meters.answered(command.name, from: command.start, to: now, of: id) { command.words.shortened }
             one.command = nil
         }
         if answer.isRedirection { desk.meters.redirects.add() }
@@ -530,8 +510,7 @@ final class RedisConnection: ChannelInboundHandler {
     private func find(_ error: KvError, _ slot: Int, _ number: Int) {
         // Its client will send it again: what comes after it must not be carried out before.
         isHeldUp = true
-        let tell = teller(number)
-        Task { [desk] in tell(.answer(await desk.findRefusal(error, slot: slot))) }
+        findOut(number) { [desk] _ in (await desk.findRefusal(error, slot: slot), false) }
     }
 
     /// Sends what is answered, up to the first command that isn't.

@@ -105,6 +105,34 @@ final class RedisDesk: Sendable {
 
     // MARK: - Questions
 
+    /// `nil`: it takes the disk, other nodes or a while.
+    func answerAtOnce(_ question: NodeQuestion, to client: Int64) -> RESPValue? {
+        switch question {
+        case .time:
+            let now = HostClock.wall()
+            return .array([.string("\(now / 1_000)"), .string("\(now % 1_000 * 1_000)")])
+        case .replicas: return .integer(replicas)
+        case .clients(.own): return .lines(meters.clients.text(.own, for: client))
+        case .slowLog(let question): return meters.answer(question)
+        case .newSession:
+            let token = (0..<SessionStamp.tokenBytes).map { _ in UInt8.random(in: .min ... .max) }
+            return .string(SessionToken.text(token, end: HostClock.wall() + SessionToken.lifetime))
+        default: return nil
+        }
+    }
+
+    /// A transaction's answers, with those to its questions in their places.
+    func complete(
+        _ answers: [RESPValue], _ questions: [Int: NodeQuestion], for client: Int64, counts: @escaping (Int) -> Bool
+    ) async -> RESPValue {
+        var answers = answers
+        for (place, question) in questions.sorted(by: { $0.key < $1.key }) {
+            let found = await answer(question, to: client, counts: counts).answer
+            answers[place] = counts(found.payloadBytes) ? found : Self.noRoom
+        }
+        return .array(answers)
+    }
+
     /// - Parameter counts: takes note of so many bytes that the answer will have; false: there is no room for them.
     /// - Returns: the answer, and whether the connection ends behind it: nobody knows what was done.
     func answer(
@@ -127,11 +155,8 @@ final class RedisDesk: Sendable {
         _ question: NodeQuestion, _ client: Int64, _ counts: (Int) -> Bool
     ) async throws -> RESPValue {
         switch question {
-        case .time:
-            let now = HostClock.wall()
-            return .array([.string("\(now / 1_000)"), .string("\(now % 1_000 * 1_000)")])
+        case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
         case .info(let sections): return .lines(try await info().text(sections))
-        case .replicas: return .integer(replicas)
         case .configuration(let patterns): return configuration(patterns)
         case .size:
             try await waitForWrites()
@@ -146,11 +171,7 @@ final class RedisDesk: Sendable {
             return .integer(keys.count)
         case .cluster(let question): return try await cluster(question)
         case .clients(let choice): return .lines(meters.clients.text(choice, for: client))
-        case .slowLog(let question): return meters.answer(question)
         case .flush: return try await flush()
-        case .newSession:
-            let token = (0..<SessionStamp.tokenBytes).map { _ in UInt8.random(in: .min ... .max) }
-            return .string(SessionToken.text(token, end: HostClock.wall() + SessionToken.lifetime))
         }
     }
 

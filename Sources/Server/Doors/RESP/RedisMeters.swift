@@ -26,9 +26,9 @@ final class RedisMeters: Sendable {
 
     /// - Parameters:
     ///   - start: when it was begun, of `HostClock.nanoseconds`.
+    ///   - now: when it was answered.
     ///   - words: the command with its arguments, as `SlowLog` keeps them.
-    func answered(_ name: String, since start: UInt64, of client: Int64, _ words: () -> [RESPValue]) {
-        let now = HostClock.nanoseconds()
+    func answered(_ name: String, from start: UInt64, to now: UInt64, of client: Int64, _ words: () -> [RESPValue]) {
         let time = now - min(now, start)
         let isNoted = state.withLock { state in
             state.commands[name, default: DurationHistogram()].record(time)
@@ -51,7 +51,7 @@ final class RedisMeters: Sendable {
     var report: NodeStatus.Redis {
         NodeStatus.Redis(
             connections: UInt64(clients.count), commands: commands.value, redirects: redirects.value,
-            latencies: state.withLock { $0.commands })
+            slow: state.withLock { $0.slowCount }, latencies: state.withLock { $0.commands })
     }
 
     var usage: RedisUsage {

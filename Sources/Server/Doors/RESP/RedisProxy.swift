@@ -1,12 +1,13 @@
 internal import Client
 internal import Keyspace
+internal import RESP
+internal import Synchronization
 
 /// Has other nodes carry out what a client asks this one for: as a client of the cluster, which finds them, waits for them and
 /// has a write executed once.
 final class RedisProxy: Sendable {
-    /// Of one command that concerns many slots.
-    private static let partsAtOnce = 16
-    private static let firstParts = 4
+    /// Called once, on any thread.
+    typealias Done = @Sendable (Result<KvOutcome, KvError>) -> Void
 
     private let cluster: FlotillaClient
 
@@ -14,51 +15,27 @@ final class RedisProxy: Sendable {
 
     func close() { cluster.close() }
 
-    func carryOut(_ transaction: KvTransaction, _ stamp: SessionStamp?) async -> Result<KvOutcome, KvError> {
-        do throws(ClientError) { return .success(try await cluster.transact(transaction, stamp)) } catch {
-            return .failure(KvError(error))
-        }
+    func carryOut(_ transaction: KvTransaction, _ stamp: SessionStamp?, done: @escaping Done) {
+        cluster.transact(transaction, stamp) { done($0.mapError(KvError.init)) }
     }
 
     /// - Parameter isFull: so much waits for whoever asks that no more is to be fetched.
-    /// - Returns: the answers of all parts in the places that they name.
-    func carryOut(
-        _ parts: [(transaction: KvTransaction, places: [Int])], isFull: @Sendable () -> Bool
-    ) async -> Result<KvOutcome, KvError> {
-        var answers = [KeyAnswer](repeating: .absent, count: parts.reduce(0) { $0 + $1.places.count })
-        var (time, bytes, longest): (UInt64, Int, Int) = (0, 0, 0)
-        var next = 0
-        while next < parts.count {
-            // How long answers are is known once the first ones are here.
-            let room = longest == 0 ? Self.firstParts : (Limits.transactionBytesMax - bytes) / longest
-            let range = next..<min(next + min(max(room, 1), Self.partsAtOnce), parts.count)
-            next = range.upperBound
-            if isFull(), parts[range.lowerBound].transaction.isRead { return .failure(GroupFront.crowded) }
-            let outcomes = await withTaskGroup(of: (Int, Result<KvOutcome, KvError>).self) { group in
-                for number in range {
-                    group.addTask { (number, await self.carryOut(parts[number].transaction, nil)) }
+    func carryOut(_ parts: [Conversation.Part], isFull: @escaping @Sendable () -> Bool, done: @escaping Done) {
+        let scatter = Mutex(Scatter(parts))
+        @Sendable func take(_ step: Scatter.Step) {
+            switch step {
+            case .wait: break
+            case .done(let result): done(result)
+            case .ask(let wave):
+                if isFull(), parts[wave.lowerBound].transaction.isRead { return done(.failure(GroupFront.crowded)) }
+                for part in wave {
+                    carryOut(parts[part].transaction, nil) { result in
+                        take(scatter.withLock { $0.heard(result, of: part) })
+                    }
                 }
-                return await group.reduce(into: []) { $0.append($1) }
-            }
-            for (number, outcome) in outcomes {
-                switch outcome {
-                case .failure(var error):
-                    let isWrite = !parts[number].transaction.isRead
-                    if isWrite, parts.count > 1 { error.message += "; others of these keys may have been written" }
-                    return .failure(error)
-                case .success(let outcome):
-                    for (place, answer) in zip(parts[number].places, outcome.answers) { answers[place] = answer }
-                    let length = outcome.answers.reduce(0) { $0 + $1.payloadBytes }
-                    bytes += length
-                    longest = max(longest, length, 1)
-                    time = max(time, outcome.time)
-                }
-            }
-            guard bytes <= Limits.transactionBytesMax else {
-                return .failure(KvError(.invalidArgument, "the answer would be too long; ask for fewer keys"))
             }
         }
-        return .success(KvOutcome(answers, time: time))
+        take(scatter.withLock { $0.next() })
     }
 
     func page(_ scan: KvScan) async throws -> (keys: [[UInt8]], more: Bool) {
