@@ -93,6 +93,8 @@ public struct ReplicaDriver: Sendable {
     private var completedAt: Milliseconds = 0
     /// When the write that is under way last got on, as far as the engine tells.
     private var movedAt: Milliseconds = 0
+    /// From this tick on a majority has had entries that this leader's disk lacks.
+    private var outrunSince: Milliseconds?
     /// How long writes that promises depend on have taken lately.
     private var usualWrite: Milliseconds = 0
     private var discardedFamilies: [FamilyID] = []
@@ -135,15 +137,23 @@ public struct ReplicaDriver: Sendable {
         core.isDiskStanding = hasDiskStood(for: configuration.core.electionTimeout, now)
         core.tick(now: now)
         owesApplying = true
-        // A leader that can't write must not go on being believed (etcd #15247). One whose disk finishes request after
-        // request, each of them bounded, is not stalled, however long its queue. Where nobody else could lead, it goes on.
-        if core.isLeader, core.membership.voters.count > 1, configuration.core.plant != .noStallStepDown,
-            hasDiskStood(for: patienceWithDisk, now), !isDiskFull || core.commit > core.durable
-        {
+        outrunSince = core.isLeader && core.commit > core.durable ? outrunSince ?? now : nil
+        if core.isLeader, configuration.core.plant != .noStallStepDown, isDiskInTheWay(now) {
             core.stepDown(because: .diskStands)
         }
         if core.isBlocked { core.stepDown(because: .isBlocked) }
         if core.isLeader, let promotion = core.duePromotion() { _ = core.propose(promotion) }
+    }
+
+    /// A leader that can't write must not go on being believed (etcd #15247). One whose disk finishes request after request, each
+    /// of them bounded, is not stalled, however long its queue. Where nobody else could lead, it goes on.
+    ///
+    /// As long as the others commit nothing without it, their disks may stand as its own does: an election would wait for them,
+    /// and leave every write that is under way without an answer. When such disks go on, one of them is the last by a moment.
+    private func isDiskInTheWay(_ now: Milliseconds) -> Bool {
+        guard hasDiskStood(for: patienceWithDisk, now), core.membership.voters.count > 1 else { return false }
+        if let outrunSince, now >= outrunSince + configuration.core.electionTimeout / 3 { return true }
+        return !isDiskFull && hasDiskStood(for: 3 * configuration.core.electionTimeout, now)
     }
 
     /// The disk has no room, and is tried again and again. That costs an office only if others get on without it: where all disks

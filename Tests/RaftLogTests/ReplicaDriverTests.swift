@@ -147,14 +147,16 @@ import Testing
     @Test func aLeaderWhoseDiskStallsForAnElectionTimeoutStepsDown() throws {
         let one = DriverFixture()
         one.becomeLeader()
-        _ = try one.propose([1], token: 42, stamp: 0)
+        let position = try one.propose([1], stamp: 0)
+        _ = try one.propose([2], token: 42, stamp: 0)
         _ = try #require(one.effects().write)
+        for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: position.index)) }
         func tick(_ one: DriverFixture, after wait: Milliseconds) {
             one.now += wait
             one.receive(2, term: one.driver.core.term, .heartbeatReply(round: 0))
             one.driver.tick(now: one.now)
         }
-        tick(one, after: 600)
+        for _ in 0..<6 { tick(one, after: 100) }
         #expect(one.driver.core.isLeader)
         tick(one, after: 1)
         #expect(!one.driver.core.isLeader)
@@ -178,8 +180,28 @@ import Testing
         pass(5_000)
         #expect(one.driver.core.isLeader)
         for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: position.index)) }
-        pass(100)
+        pass(300)
         #expect(!one.driver.core.isLeader)
+    }
+
+    @Test func aStallThatAllDisksShareDoesNotCostTheOffice() throws {
+        let one = DriverFixture()
+        one.becomeLeader()
+        let position = try one.propose([1], token: 42)
+        let write = try #require(one.effects().write)
+        func pass(_ time: Milliseconds) {
+            for _ in 0..<time / 100 {
+                one.now += 100
+                one.receive(2, term: one.driver.core.term, .heartbeatReply(round: 0))
+                one.driver.tick(now: one.now)
+            }
+        }
+        pass(1_500)
+        for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: position.index)) }
+        pass(100)
+        one.complete(write)
+        pass(500)
+        #expect(one.driver.core.isLeader)
     }
 
     /// Each copy would hold up the answer to the first.
@@ -217,8 +239,9 @@ import Testing
             one.complete(write)
             one.settle()
         }
-        _ = try one.propose([1])
+        let position = try one.propose([1])
         _ = try #require(one.effects().write)
+        for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: position.index)) }
         pass(1_400)
         #expect(one.driver.core.isLeader)
         pass(500)
@@ -229,8 +252,9 @@ import Testing
     @Test func aWriteThatGetsOnDoesNotCostTheOffice() throws {
         let one = DriverFixture()
         one.becomeLeader()
-        _ = try one.propose([1])
+        let position = try one.propose([1])
         let write = try #require(one.effects().write)
+        for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: position.index)) }
         func pass(_ time: Milliseconds, moves: Bool) {
             for _ in 0..<time / 100 {
                 one.now += 100
