@@ -64,7 +64,9 @@ var targets: [Target] = [
     .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
     .target(name: "CChecksum"),
     // What RocksDB keeps its newest rows in.
-    .target(name: "CMemtable", linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
+    .target(
+        name: "CMemtable", dependencies: ["CChecksum"],
+        linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
     // What the programs have before their first line: memory from jemalloc, and a stack if they crash.
     .target(name: "CProcess", linkerSettings: [.linkedLibrary("jemalloc", .when(platforms: [.linux]))]),
 

@@ -65,11 +65,12 @@ struct Node {
     int rank(const Key &key) const {
         if (int order = compareShared(key)) return order < 0 ? 0 : count;
         uint64_t head = key.head(sharedCount);
-        int low = 0, high = 0;
-        for (int place = 0; place < count; place++) {
-            low += heads[place] < head;
-            high += heads[place] <= head;
-        }
+        // Without branches, which would be guessed wrongly every other time.
+        int low = 0;
+        for (int left = count; left > 1; left -= left / 2) low += heads[low + left / 2 - 1] < head ? left / 2 : 0;
+        low += count > 0 && heads[low] < head;
+        int high = low;
+        while (high < count && heads[high] == head) high++;
         auto isBelow = [&](Row row) { return Key::of(row) < key; };
         // Mostly they are versions of one key, and this one is newer.
         if (low == high || !isBelow(rows[low])) return low;
@@ -95,6 +96,15 @@ struct Node {
 
     void prefetch() const {
         for (size_t line = 0; line < sizeof(Node); line += 64) __builtin_prefetch(reinterpret_cast<const char *>(this) + line);
+    }
+
+    // For who walks: rows lie in the order of their arrival.
+    void prefetchRow(int place) const {
+        if (place < count) {
+            for (int line = 0; line < 256; line += 64) __builtin_prefetch(rows[place] + line);
+        } else if (place == count && next != nullptr) {
+            next->prefetch();
+        }
     }
 
   private:
@@ -126,6 +136,10 @@ class RowTree {
   public:
     // No row of the tree has its key and version. `allocate` gives so many bytes, aligned, for as long as the tree lives.
     template <typename Allocate> void insert(Row row, Allocate allocate) {
+        Key key = Key::of(row);
+        if (tail != nullptr && tail->count < Node::capacity && Key::of(tail->rows[tail->count - 1]) < key) {
+            return tail->insert(tail->count, row);
+        }
         if (root == nullptr) root = new (allocate(sizeof(Node))) Node;
         if (root->count == Node::capacity) {
             auto above = new (allocate(sizeof(Branch))) Branch;
@@ -134,7 +148,6 @@ class RowTree {
             root = above;
             height++;
         }
-        Key key = Key::of(row);
         Node *node = root;
         // What is full is split on the way down: there is always room above.
         for (int level = height; level > 0; level--) {
@@ -148,6 +161,7 @@ class RowTree {
             node = branch.children[place];
         }
         node->insert(node->rank(key), row);
+        tail = node->next == nullptr ? node : nullptr;
     }
 
     Position first() const { return find([](const Node &) { return 0; }, 0); }
@@ -158,11 +172,14 @@ class RowTree {
     Position after(Position position) const {
         bool hasMoved = position.place >= position.leaf->count || position.leaf->rows[position.place] != position.row;
         if (hasMoved) position = atOrAfter(Key::of(position.row));
+        position.leaf->prefetchRow(position.place + 3);
         return at(position.leaf, position.place + 1);
     }
 
   private:
     Node *root = nullptr;
+    // The last leaf, if the last row went there: all of a log's do, and need no search.
+    Node *tail = nullptr;
     // Of branches above the leaves.
     int height = 0;
 
