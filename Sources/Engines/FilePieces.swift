@@ -13,7 +13,9 @@ package struct FilePieces: ~Copyable, Sendable {
     /// Of what is there, only what lies before the offset stays.
     package init(writing path: String, from offset: UInt64) throws(EngineError) {
         descriptor = try Self.open(path, O_WRONLY) {
-            ftruncate($0, off_t(clamping: offset)) == 0 && lseek($0, 0, SEEK_END) >= 0
+            // ext4 takes a file that is cut to nothing for one that is being replaced, and writes it out when it is closed.
+            lseek($0, 0, SEEK_END) == offset
+                || ftruncate($0, off_t(clamping: offset)) == 0 && lseek($0, 0, SEEK_END) >= 0
         }
         self.path = path
     }

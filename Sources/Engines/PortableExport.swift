@@ -170,6 +170,11 @@ package enum ExportFile {
         return paths
     }
 
+    /// Manifest and files are what their writer has made.
+    package static func areWhole(_ manifest: FamilyManifest, in directory: String) -> Bool {
+        (try? manifest.verifySeal(directory)) != nil && (try? verified(manifest, in: directory)) != nil
+    }
+
     private static func checksum(_ path: String) throws(EngineError) -> (bytes: UInt64, crc32c: UInt32) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .io(place: "opening \(path)", errno: errno) }

@@ -32,13 +32,13 @@ final class Mailbox<Element: Sendable>: @unchecked Sendable {
         }
     }
 
-    /// Everything that has queued; waits until there is something. False after `close`.
-    func take(into buffer: inout [Element]) -> Bool {
+    /// Everything that has queued; waits until there is something, or the deadline in monotonic milliseconds. False after `close`.
+    func take(into buffer: inout [Element], until deadline: UInt64? = nil) -> Bool {
         buffer.removeAll(keepingCapacity: true)
         return monitor.withLock {
             isWaiting = true
             defer { isWaiting = false }
-            while elements.isEmpty, !isClosed { _ = monitor.wait() }
+            while elements.isEmpty, !isClosed, monitor.wait(until: deadline) {}
             swap(&buffer, &elements)
             return !(isClosed && buffer.isEmpty)
         }

@@ -333,10 +333,12 @@ extension ReplicaHost {
     func runChores() {
         var batch: [Chore] = []
         var complaint: EngineError?
-        while chores.take(into: &batch) {
+        var reclaimAt: Milliseconds?
+        while chores.take(into: &batch, until: reclaimAt) {
+            if let time = reclaimAt, time <= HostClock.monotonic() { batch.append(.reclaim) }
             for chore in batch {
                 do throws(EngineError) {
-                    try carryOut(chore)
+                    try carryOut(chore, &reclaimAt)
                     // What went wrong before is over; what others have to say stays.
                     if let said = complaint {
                         published.withLock { if $0.condition == said { $0.condition = nil } }
@@ -351,7 +353,11 @@ extension ReplicaHost {
         }
     }
 
-    private func carryOut(_ chore: Chore) throws(EngineError) {
+    /// After a slice of reclaiming the writer has the engine for three times as long, within reason.
+    private static func rest(afterSliceOf time: Milliseconds) -> Milliseconds { min(max(3 * time, 1), 50) }
+
+    /// - Parameter reclaimAt: when the next slice is due; `nil`: there is nothing to reclaim.
+    private func carryOut(_ chore: Chore, _ reclaimAt: inout Milliseconds?) throws(EngineError) {
         switch chore {
         case .readEntries(let peer, let from, let through):
             do throws(EngineError) {
@@ -368,7 +374,7 @@ extension ReplicaHost {
                 throw error
             }
         case .drop(let unmapped):
-            chores.post(.reclaim)
+            reclaimAt = reclaimAt ?? 0
             for (number, family) in unmapped.enumerated() {
                 do throws(EngineError) { try engine.dropFamily(family) } catch {
                     later(.drop(Array(unmapped[number...])), after: error)
@@ -378,7 +384,11 @@ extension ReplicaHost {
         case .reclaim:
             // One slice at a time: whatever else is to be done comes between them.
             do throws(EngineError) {
-                if try engine.reclaim() { chores.post(.reclaim) }
+                reclaimAt = nil
+                let start = HostClock.monotonic()
+                guard try engine.reclaim() else { return }
+                let end = HostClock.monotonic()
+                reclaimAt = end + Self.rest(afterSliceOf: end - start)
             } catch {
                 later(.reclaim, after: error)
                 throw error

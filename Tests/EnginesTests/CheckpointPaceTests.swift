@@ -2,11 +2,11 @@ import Engines
 import Testing
 
 @Suite struct CheckpointPaceTests {
-    /// Sixteen MiB at a time on a good disk, two on one where they take long, and sixteen again once they don't.
+    /// Four MiB at a time on a good disk, two on one where they take long, and four again once they don't.
     @Test func aDiskThatTakesLongGetsLessAtATime() {
         var pace = CheckpointPace()
-        #expect([4_095, 4_096].map { pace.wrote(to: $0) } == [false, true])
-        for expected: Int32 in [2_048, 1_024, 512, 512] {
+        #expect([1_023, 1_024].map { pace.wrote(to: $0) } == [false, true])
+        for expected: Int32 in [512, 512] {
             pace.beginPass()
             pace.endPass(moved: pace.end, after: .milliseconds(400))
             #expect(pace.step == expected)
@@ -14,7 +14,7 @@ import Testing
         // The log begins anew.
         #expect([511, 512].map { pace.wrote(to: $0) } == [false, true])
         for _ in 0..<3 { pace.endPass(moved: nil, after: .milliseconds(10)) }
-        #expect(pace.step == 4_096)
+        #expect(pace.step == 1_024)
     }
 
     /// While a pass moves 16,000 pages writers may add 8,000: then the next one is half as long.

@@ -25,6 +25,7 @@
         private let isReadOnly: Bool
         private let state: Mutex<State>
         private let writer = TurnLock()
+        fileprivate let loadPace = LoadPace()
         /// The number of the last transaction that was committed, which is to say synced.
         private let mark: SyncMark
 
@@ -202,6 +203,7 @@
         // MARK: - Writing
 
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
+            loadPace.noteWrite()
             try locked { (environment) throws(EngineError) in
                 let families = state.withLock { $0.families }
                 try batch.validate { families[$0] != nil }
@@ -347,8 +349,6 @@
 
     /// Loads sorted rows at the end of a family: MDB_APPEND fills page after page without a search.
     private final class LMDBLoader: FamilyLoader {
-        /// One transaction; other writers wait for no more than that.
-        private static let sliceBytes = 2 << 20
         private let engine: LMDBEngine
         private let family: FamilyID
         private var slice = WriteBatch()
@@ -360,7 +360,7 @@
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
             slice.put(family, key: key, value: value)
-            if slice.byteCount >= Self.sliceBytes { try finish() }
+            if engine.loadPace.isSlice(slice.byteCount) { try engine.loadPace.slice(finish) }
         }
 
         func finish() throws(EngineError) {

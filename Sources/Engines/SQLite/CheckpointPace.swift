@@ -4,7 +4,7 @@
 /// the next one is made for fewer pages. And each pass is to have half of what the one before had: else the last step, for which
 /// all writers wait, is a long one.
 package struct CheckpointPace: Sendable {
-    private static let stepMost: Int32 = 4_096
+    private static let stepMost: Int32 = 1_024
     private static let stepLeast: Int32 = 512
     /// What is moved while all writers wait, if it can be so little: 2 MiB.
     package static let lastStep: Int32 = 512
@@ -19,16 +19,20 @@ package struct CheckpointPace: Sendable {
     private var moved: Int32 = 0
     /// The pass that is under way: where the log ended when it began, how much it moves, and what writers may add in any case.
     private var pass: (began: Int32, size: Int32, free: Int32)?
+    private var passedAt: Int32 = 0
     private var isOutrun = false
 
     package init() {}
+
+    /// What has been written since the last pass began. A reader may have kept that one from moving anything.
+    var sinceLastPass: Int32 { end - passedAt }
 
     /// A commit has left the log that long. True: a pass is due.
     package mutating func wrote(to end: Int32) -> Bool {
         if end < self.end {
             // It has begun anew.
             dueAt = step
-            moved = 0
+            (moved, passedAt) = (0, 0)
         }
         self.end = end
         if let pass { isOutrun = end - pass.began > max(pass.free, pass.size / 2) }
@@ -39,6 +43,7 @@ package struct CheckpointPace: Sendable {
 
     /// - Parameter isLast: one of those that are to leave no more than `lastStep`.
     package mutating func beginPass(isLast: Bool = false) {
+        passedAt = end
         pass = (end, max(0, end - moved), isLast ? Self.lastStep : step)
     }
 

@@ -11,8 +11,8 @@
         /// What a commit waits at most when writers are faster than a checkpoint: a leader whose disk has finished nothing for
         /// an election timeout loses its office.
         private static let pauseNanosecondsMax = 250_000_000
-        /// Pages in the log from which on writers wait for the last step: 64 MiB.
-        private static let restartFrames: Int32 = 16_384
+        /// Pages in the log from which on writers wait for the last step: 32 MiB.
+        private static let restartFrames: Int32 = 8_192
         private static let passesMax = 10
 
         private let connection: SQLiteConnection
@@ -77,7 +77,21 @@
         func holdBack() {
             pthread_mutex_lock(mutex)
             defer { pthread_mutex_unlock(mutex) }
-            guard pace.takePause() else { return }
+            if pace.takePause() { waitForPass() }
+        }
+
+        /// Has a pass made now, and waits for it, unless the log has next to nothing new.
+        func catchUp() {
+            pthread_mutex_lock(mutex)
+            defer { pthread_mutex_unlock(mutex) }
+            guard pace.sinceLastPass >= CheckpointPace.lastStep else { return }
+            isWanted = true
+            pthread_cond_signal(condition)
+            waitForPass()
+        }
+
+        /// With `mutex`.
+        private func waitForPass() {
             var end = timespec()
             clock_gettime(CLOCK_REALTIME, &end)
             end.tv_nsec += Self.pauseNanosecondsMax

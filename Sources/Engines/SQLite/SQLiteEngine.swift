@@ -25,6 +25,7 @@
         private let overlay = Mutex(Overlay())
         /// The order in which writers get `state`.
         private let turns = TurnLock()
+        let loadPace = LoadPace()
         private let steps = SQLiteSteps()
         private let readers: SQLiteReaders
         private let counts = SQLiteCounts()
@@ -330,6 +331,7 @@
         // MARK: - Writing
 
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
+            loadPace.noteWrite()
             try locked { (writer, state) throws(EngineError) in
                 try batch.validate { state.families.contains($0) }
                 let course = overlay.withLock { $0.course(of: batch, durability) }
@@ -352,6 +354,12 @@
                 }
                 counts.note(batch)
             }
+        }
+
+        /// Who loads waits for the checkpoints that it causes. Otherwise they would grow long, and all writers wait for them.
+        func loadSlice(_ family: FamilyID, _ rows: WriteBatch) throws(EngineError) {
+            try loadPace.slice { () throws(EngineError) in try load(family, rows, synced: false) }
+            if loadPace.isShared { checkpointer?.catchUp() }
         }
 
         /// Rows of a family that is being loaded, in the order of their keys, of which nobody reads anything yet: not
@@ -454,7 +462,9 @@
         ) throws(EngineError) -> FamilyManifest {
             switch format {
             case ChunkFormat.portable: return try PortableExport.write(family, from: snapshot, to: directory)
-            case ChunkFormat.sqlite: return try SQLiteExport.write(family, from: snapshot, to: directory)
+            case ChunkFormat.sqlite:
+                let bytes = (try? statistics(of: family).bytes) ?? 0
+                return try SQLiteExport.write(family, ofAbout: bytes, from: snapshot, to: directory)
             default: throw .unsupported("export format \(format)")
             }
         }

@@ -11,14 +11,16 @@
         private static let name = "family.db"
 
         static func write(
-            _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String
+            _ family: FamilyID, ofAbout bytes: UInt64, from snapshot: any ReadSnapshot, to directory: String
         ) throws(EngineError) -> FamilyManifest {
             let rows = Rows(family, try snapshot.cursor(family, lower: [], upper: nil, reverse: false))
+            // Small pages are half empty with rows of 2 KiB, and large ones with a family of a few rows.
+            let pageBytes = bytes < 1 << 20 ? 4_096 : 65_536
             do {
                 let target = try SQLiteConnection(path: "\(directory)/\(name)", readOnly: false)
                 // Nobody reads it before it is complete, and nobody keeps it after a crash.
                 try target.execute(
-                    "PRAGMA page_size = 4096; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; "
+                    "PRAGMA page_size = \(pageBytes); PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; "
                         + "PRAGMA locking_mode = EXCLUSIVE; PRAGMA cache_size = -8192; "
                         + "\(SQLiteEngine.makingTable("rows")); BEGIN")
                 let insert = try target.prepare(SQLiteConnection.Purpose.load.sql("rows"))
@@ -125,9 +127,8 @@
         }
     }
 
-    /// Loads sorted rows in transactions of about `sliceBytes`, so that other writers get their turn between them.
+    /// Loads sorted rows slice by slice, so that other writers get their turn between them.
     final class SQLiteLoader: FamilyLoader {
-        private static let sliceBytes = 1 << 20
         private let engine: SQLiteEngine
         private let family: FamilyID
         private var slice = WriteBatch()
@@ -139,8 +140,8 @@
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
             slice.put(family, key: key, value: value)
-            guard slice.byteCount >= Self.sliceBytes else { return }
-            try engine.load(family, slice, synced: false)
+            guard engine.loadPace.isSlice(slice.byteCount) else { return }
+            try engine.loadSlice(family, slice)
             slice.removeAll()
         }
 

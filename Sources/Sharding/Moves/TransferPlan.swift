@@ -78,6 +78,7 @@ public struct TransferPlan: Sendable {
 
     /// How often one file is taken up again without a byte between.
     static let attemptsMax = 20
+    private static let passingBytesMax: UInt64 = 128 << 20
     private static let rest: Milliseconds = 250
     /// So long without a byte, and the source is asked whether it is there.
     private static let quietMax: Milliseconds = 500
@@ -141,6 +142,13 @@ public struct TransferPlan: Sendable {
         case .opening, .reading: turn == self.turn
         case .resting, .over: false
         }
+    }
+
+    /// Whether the file is to be synced bit by bit as it comes. One that is read once and removed in seconds need never reach the
+    /// disk; if there is much of them, the system would write all at once, with the log behind it.
+    public func goesToDisk(_ place: Place) -> Bool {
+        let format = offer?.manifests.dropFirst(place.family).first?.format
+        return total > Self.passingBytesMax || format.map(ChunkFormat.becomesTables) ?? false
     }
 
     // MARK: - Inputs

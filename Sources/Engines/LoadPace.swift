@@ -1,0 +1,37 @@
+internal import Glibc
+internal import Synchronization
+
+/// How fast a family is loaded into an engine that has one writer.
+///
+/// Alone it goes on without a pause. While batches are written, slices are short and rests follow them. Taking turns isn't enough:
+/// a batch takes a tenth of a slice's time, and each one would wait for a whole slice.
+final class LoadPace: Sendable {
+    private static let sliceBytesAlone = 2 << 20
+    private static let sliceBytesShared = 512 << 10
+    /// A rest is so many times as long as its slice.
+    private static let restFactor = 3
+    /// On a slow disk it must come to an end too.
+    private static let restMax: Duration = .milliseconds(50)
+    /// So long after a batch another one is expected.
+    private static let quietMin: Duration = .milliseconds(100)
+
+    private let writtenAt = Mutex<ContinuousClock.Instant?>(nil)
+
+    /// A batch that somebody waits for.
+    func noteWrite() { writtenAt.withLock { $0 = .now } }
+
+    var isShared: Bool { writtenAt.withLock { $0.map { .now < $0 + Self.quietMin } } ?? false }
+
+    /// Whether so many bytes are enough for one turn.
+    func isSlice(_ bytes: Int) -> Bool { bytes >= Self.sliceBytesAlone || bytes >= Self.sliceBytesShared && isShared }
+
+    /// Does a slice, and rests. The caller holds no lock.
+    func slice(_ body: () throws(EngineError) -> Void) throws(EngineError) {
+        let start = ContinuousClock.now
+        try body()
+        if isShared {
+            let rest = min((.now - start) * Self.restFactor, Self.restMax)
+            usleep(UInt32(rest / .microseconds(1)))
+        }
+    }
+}
