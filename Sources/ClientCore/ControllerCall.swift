@@ -95,7 +95,7 @@ package struct ControllerCall: Sendable {
             // A hint that can't be called is none.
             let hint = error.leader != asked && Address(toCall: error.leader) != nil ? error.leader : nil
             return denied(hint: hint, &state, now)
-        case .outcomeUnknown, .answerForgotten, .unknown, .internal: mayHaveRun = true
+        case .outcomeUnknown, .answerForgotten, .unknown, .internal, .copyDiffers: mayHaveRun = true
         case .noLeader, .unavailable, .noSpace, .wrongGroup, .sessionExpired: break
         }
         busy = nil

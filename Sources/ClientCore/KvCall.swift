@@ -235,7 +235,7 @@ package struct KvCall: Sendable {
         case .outcomeUnknown:
             mayHaveRun = true
             return again(after: backoff, &state, now)
-        case .unknown:
+        case .unknown, .copyDiffers:
             // Whoever says what this program doesn't know may have executed it.
             mayHaveRun = true
             denies(ask, hint: "", &state)

@@ -101,7 +101,7 @@ extension ClusterModel {
         return Answer.NodeRedis(
             connections: redis.connections, commandsPerSecond: (node.rates?.commandsPerSecond ?? 0).rounded3,
             redirectsPerSecond: (node.rates?.redirectsPerSecond ?? 0).rounded3,
- slowPerSecond: (node.rates?.slowCommandsPerSecond ?? 0).rounded3, commands: commands(node))
+            slowPerSecond: (node.rates?.slowCommandsPerSecond ?? 0).rounded3, commands: commands(node))
     }
 
     private static func commands(_ node: NodeTrack) -> [Answer.RedisCommand] {

@@ -28,6 +28,8 @@ public struct KvError: Error, Sendable, Equatable, CustomStringConvertible {
         case failedPrecondition
         /// A defect or damaged data; the message says what.
         case `internal`
+        /// Between nodes: files have come whole, and what they hold isn't what their manifest says.
+        case copyDiffers
         /// A code that this program doesn't know: its sender is newer.
         case unknown
     }

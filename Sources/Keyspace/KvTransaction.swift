@@ -76,6 +76,9 @@ extension KvTransaction {
                     return
                         "many keys at once are of one slot if what they begin with has a whole {tag}, as \"{ann}\" has"
                 }
+                guard step.action.bounds.allSatisfy({ $0.count <= Limits.keyBytesMax + 1 }) else {
+                    return "the ends of a range have at most \(Limits.keyBytesMax + 1) bytes"
+                }
                 guard (1...Limits.transactionKeysMax).contains(limit) else {
                     return "a step takes 1 to \(Limits.transactionKeysMax) keys, not \(limit)"
                 }
@@ -130,6 +133,8 @@ public enum KeyAction: Sendable, Equatable {
     case list(from: [UInt8], limit: Int)
     /// Deletes keys that begin with the step's key, the first ones first, and answers how many: 0 if there are none left.
     case deleteAll(limit: Int)
+    /// The same for those of them with `from <= key < to`; an empty `to` means no end.
+    case deleteRange(from: [UInt8], to: [UInt8], limit: Int)
     /// Answers whether the condition holds of the key, as the steps before have left it. If not, so many of the next steps aren't
     /// taken, and answer that they didn't come about.
     case check(KeyCondition, orSkip: Int)
@@ -137,7 +142,7 @@ public enum KeyAction: Sendable, Equatable {
     public var addsData: Bool {
         switch self {
         case .set, .append, .overwrite, .add, .addDecimal, .copy: true
-        case .read, .delete, .limit, .rename, .list, .deleteAll, .check: false
+        case .read, .delete, .limit, .rename, .list, .deleteAll, .deleteRange, .check: false
         }
     }
 
@@ -158,9 +163,13 @@ public enum KeyAction: Sendable, Equatable {
     /// Of a step that takes many.
     fileprivate var keysMax: Int? {
         switch self {
-        case .list(_, let limit), .deleteAll(let limit): limit
+        case .list(_, let limit), .deleteAll(let limit), .deleteRange(_, _, let limit): limit
         default: nil
         }
+    }
+
+    fileprivate var bounds: [[UInt8]] {
+        if case .deleteRange(let start, let end, _) = self { [start, end] } else { [] }
     }
 
     /// That is given for the key's end.
@@ -176,6 +185,7 @@ public enum KeyAction: Sendable, Equatable {
     fileprivate var payloadBytes: Int {
         switch self {
         case .read, .add, .limit, .deleteAll: 0
+        case .deleteRange(let start, let end, _): start.count + end.count
         case .set(let value, let condition, _): value.count + condition.payloadBytes
         case .delete(let condition), .check(let condition, _): condition.payloadBytes
         case .append(let value), .overwrite(_, let value), .addDecimal(let value), .list(let value, _): value.count

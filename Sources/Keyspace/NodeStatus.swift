@@ -91,7 +91,8 @@ public struct NodeStatus: Sendable, Equatable {
         public var latencies: [String: DurationHistogram]
 
         public init(
-            connections: UInt64, commands: UInt64, redirects: UInt64, slow: UInt64 = 0, latencies: [String: DurationHistogram] = [:]
+            connections: UInt64, commands: UInt64, redirects: UInt64, slow: UInt64 = 0,
+            latencies: [String: DurationHistogram] = [:]
         ) {
             self.connections = connections
             self.commands = commands

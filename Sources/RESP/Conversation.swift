@@ -47,6 +47,15 @@ public struct Conversation: Sendable {
         case kill(ClientFilter)
         /// The last answer, if there is one, and then the connection ends.
         case end(RESPValue?)
+
+        /// Of the keys and values that it has.
+        public var payloadBytes: Int {
+            switch self {
+            case .take(let transaction, _, _), .watch(let transaction): transaction.payloadBytes
+            case .scatter(let parts, _): parts.reduce(0) { $0 + $1.transaction.payloadBytes }
+            case .say, .silence, .ask, .complete, .kill, .end: 0
+            }
+        }
     }
 
     /// What a command asks for in one slot, and the places of its answers among those of the whole command.
@@ -117,6 +126,12 @@ public struct Conversation: Sendable {
     /// Nobody has to say a password any more.
     public var isKnown: Bool { password == nil || isAuthenticated }
 
+    /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
+    public var takesGetsPlainly: Bool { isKnown && transaction == nil && replies == .on && stamp == nil }
+
+    /// Some were carried out without being heard one by one.
+    public mutating func noteGets() { lastCommand = "get" }
+
     /// Of what it keeps until a transaction is carried out.
     public var heldBytes: Int {
         (transaction?.bytes ?? 0) + KvTransaction([], guards: guards).payloadBytes
@@ -158,14 +173,12 @@ public struct Conversation: Sendable {
         }
         lastCommand = known.command.name
         guard known.command.takes(words.count) else {
-            // Whoever says `EXEC` wrongly has ended the transaction all the same.
             guard known.command.name == "exec" else { return refuse(known.command.wrongCount) }
-            (transaction, guards) = (nil, [])
-            return .say(
-                .error("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"))
+            return abort(because: "wrong number of arguments for 'exec' command")
         }
         if !isKnown, !known.command.flags.contains("no_auth") {
-            return refuse(.error("NOAUTH Authentication required."))
+            let sentence = "NOAUTH Authentication required."
+            return known.command.name == "exec" ? abort(because: sentence) : refuse(.error(sentence))
         }
         // Where a command has several values, none is written if one can't be.
         guard words.allSatisfy({ $0.count <= Limits.valueBytesMax }) else {
@@ -228,6 +241,8 @@ public struct Conversation: Sendable {
         let parts = places.sorted { $0.key < $1.key }.map { _, places in
             Part(transaction: KvTransaction(places.map { steps[$0] }), places: places)
         }
+        // Before any part is carried out.
+        if let flaw = parts.lazy.compactMap(\.transaction.flaw).first { return .say(.error("ERR \(flaw)")) }
         return .scatter(parts, reading)
     }
 
@@ -267,6 +282,12 @@ public struct Conversation: Sendable {
     private mutating func refuse(_ answer: RESPValue) -> Turn {
         transaction?.isBroken = true
         return .say(answer)
+    }
+
+    /// An `EXEC` that is refused has ended the transaction all the same.
+    private mutating func abort(because reason: String) -> Turn {
+        (transaction, guards) = (nil, [])
+        return .say(.error("EXECABORT Transaction discarded because of: \(reason)"))
     }
 
     // MARK: - The connection
@@ -372,7 +393,7 @@ public struct Conversation: Sendable {
             if let given, let refusal = authenticate(given.user, given.password) { return .say(refusal) }
             guard isKnown else {
                 throw CommandError(
-                    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
+                    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
                         + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version "
                         + "at the same time")
             }
@@ -410,7 +431,8 @@ public struct Conversation: Sendable {
 
     /// - Parameter bytes: that `reading` keeps.
     private mutating func queue(
-        _ steps: [KeyStep], keeping bytes: Int = 0, asking question: NodeQuestion? = nil, _ reading: @escaping Command.Reading
+        _ steps: [KeyStep], keeping bytes: Int = 0, asking question: NodeQuestion? = nil,
+        _ reading: @escaping Command.Reading
     ) -> Turn {
         guard var open = transaction else { return .silence }
         // The only one who has its steps.
@@ -420,10 +442,14 @@ public struct Conversation: Sendable {
         open.questions[open.commands.count] = question
         open.commands.append(Queued(steps: steps.count, reading: reading))
         defer { transaction = open }
-        guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax, open.questions.count <= Self.questionsMax else {
+        guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax,
+            open.questions.count <= Self.questionsMax
+        else {
             open = Transaction(isBroken: true)
-            return .say(.error("ERR the transaction is too large; it has at most \(Self.queueMax) commands, \(Self.questionsMax) of them "
-                + "about the server, and 16 MiB"))
+            return .say(
+                .error(
+                    "ERR the transaction is too large; it has at most \(Self.queueMax) commands, \(Self.questionsMax) of them "
+                        + "about the server, and 16 MiB"))
         }
         return .say(.text("QUEUED"))
     }
@@ -453,7 +479,9 @@ public struct Conversation: Sendable {
             return .say(Self.crossSlot)
         }
         let steps = open.steps.isEmpty ? [first] : open.steps
-        return take(KvTransaction(steps, guards: guards), Reading(asking: open.questions) { $0.answers.isEmpty ? .nullArray : reading($0) })
+        return take(
+            KvTransaction(steps, guards: guards),
+            Reading(asking: open.questions) { $0.answers.isEmpty ? .nullArray : reading($0) })
     }
 
     /// What the keys of `Turn.watch` have.

@@ -49,7 +49,7 @@ public final class GroupNode: Sendable {
                 status,
             ], connectionsMax: descriptors.grpc, memory: memory)
         do {
-            http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) { meters?.usage }
+            http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
             if let meters {
                 redis = try await front.serveRedis(connectionsMax: descriptors.redis, memory: memory, meters: meters) {
                     try await status.status()

@@ -6,17 +6,15 @@ internal import RaftLog
 
 extension StatusService {
     /// Serves metrics and health on the node's own address, if it was told a port.
-    ///
-    /// - Parameter redis: what was counted of Redis' clients; `nil`: they aren't served.
     func serveHTTP(
-        connectionsMax: Int, memory: MemoryBudget, redis: @escaping @Sendable () -> RedisUsage? = { nil }
+        connectionsMax: Int, memory: MemoryBudget
     ) async throws -> HTTPListener? {
         let options = node.options
         guard let port = options.httpPort else { return nil }
         let endpoint = try options.validated()
         let http = NodeHTTP(
             failure: { node.failure?.description }, replica: { node.status }, status: { try await status() },
-            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) }, redis: redis)
+            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) })
         let listener = try await HTTPListener(
             Address(host: endpoint.host, port: port), connectionsMax: connectionsMax, memory: memory.peers
         ) {

@@ -166,7 +166,11 @@ public struct GroupReader {
 
     /// What a key has; `nil`: it is absent, or has ended by its shard's time.
     public func record(of key: [UInt8], shardCount: Int) throws(EngineError) -> Result<KeyRecord?, KeyRefusal> {
-        let shard = Slot.shard(of: key, shardCount: shardCount)
+        try record(of: key, in: Slot.shard(of: key, shardCount: shardCount))
+    }
+
+    /// The same for who knows the key's shard.
+    public func record(of key: [UInt8], in shard: ShardID) throws(EngineError) -> Result<KeyRecord?, KeyRefusal> {
         switch try serving(shard) {
         case .failure(let refusal): return .failure(refusal)
         case .success(nil): return .success(nil)

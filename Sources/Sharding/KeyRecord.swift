@@ -84,7 +84,7 @@ extension KeyAction {
             record = KeyRecord(value: sum.text, end: record?.end)
             return .done(true)
         case .check(let condition, _): return .done(condition.holds(of: record))
-        case .rename, .copy, .list, .deleteAll: return .refused(.noSuchKey)
+        case .rename, .copy, .list, .deleteAll, .deleteRange: return .refused(.noSuchKey)
         }
     }
 

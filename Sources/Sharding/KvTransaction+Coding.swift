@@ -164,6 +164,11 @@ extension KeyAction {
             writer.byte(14)
             condition.encode(to: &writer)
             writer.varint(UInt64(clamping: count))
+        case .deleteRange(let start, let end, let limit):
+            writer.byte(15)
+            writer.blob(start)
+            writer.blob(end)
+            writer.varint(limit)
         }
     }
 
@@ -186,6 +191,9 @@ extension KeyAction {
         case 12: self = .list(from: try reader.blob(), limit: Int(clamping: try reader.varint()))
         case 13: self = .deleteAll(limit: Int(clamping: try reader.varint()))
         case 14: self = .check(try KeyCondition(from: &reader), orSkip: Int(clamping: try reader.varint()))
+        case 15:
+            self = .deleteRange(
+                from: try reader.blob(), to: try reader.blob(), limit: Int(clamping: try reader.varint()))
         default: throw CodingError("transaction")
         }
     }

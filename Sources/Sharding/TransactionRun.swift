@@ -89,8 +89,10 @@ struct TransactionRun {
             }
             return .pairs(pairs)
         case .deleteAll(let limit):
+            return try take(KeyStep(step.key, .deleteRange(from: [], to: [], limit: limit)), store)
+        case .deleteRange(let start, let end, let limit):
             var count = 0
-            try forEach(step.key, from: [], limit: limit, store) { _, key in
+            try forEach(step.key, from: start, to: end, limit: limit, store) { _, key in
                 (key.record, key.isChanged) = (nil, true)
                 count += 1
             }
@@ -134,12 +136,14 @@ struct TransactionRun {
 
     /// The keys that are there and begin so, as the steps before have left them.
     private mutating func forEach(
-        _ prefix: [UInt8], from start: [UInt8], limit: Int, _ store: some Store,
+        _ prefix: [UInt8], from start: [UInt8], to end: [UInt8] = [], limit: Int, _ store: some Store,
         _ body: ([UInt8], inout Key) -> Void
     ) throws(EngineError) {
         var lower = start.lexicographicallyPrecedes(prefix) ? prefix : start
         // No other begins so: a prefix with a whole tag has a byte that another one can follow.
-        guard let upper = successor(ofPrefix: prefix), lower.lexicographicallyPrecedes(upper) else { return }
+        guard var upper = successor(ofPrefix: prefix) else { return }
+        if !end.isEmpty, end.lexicographicallyPrecedes(upper) { upper = end }
+        guard lower.lexicographicallyPrecedes(upper) else { return }
         let bytesMax = bytes + Self.manyBytesMax
         var count = 0
         while true {

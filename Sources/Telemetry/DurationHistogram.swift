@@ -39,6 +39,9 @@ public struct DurationHistogram: Sendable, Equatable {
         sumNanoseconds = Self.sum(sumNanoseconds, nanoseconds, Self.sumMax)
     }
 
+    /// So many that took the same time.
+    public mutating func record(_ nanoseconds: UInt64, times: Int) { for _ in 0..<times { record(nanoseconds) } }
+
     private static func bucket(_ nanoseconds: UInt64) -> Int {
         var low = 0
         var high = bounds.count

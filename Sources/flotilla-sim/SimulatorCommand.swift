@@ -35,7 +35,7 @@ struct SimulatorCommand: ParsableCommand {
     @Flag(inversion: .prefixedNo, help: "Make a finding small before it is printed.") var shrink = true
     @Option(help: "With --world: put the nodes on rocksdb, lmdb or sqlite, in temporary directories.") var engine:
         String?
-    @Option(help: "With --world: a run about one thing: hot-shard.") var scenario: String?
+    @Option(help: "With --world: a run about one thing: hot-shard or long-copy.") var scenario: String?
     @Flag(help: .hidden) var worker = false
 
     /// Months of running; more than so many can't be counted up.
@@ -111,7 +111,7 @@ struct SimulatorCommand: ParsableCommand {
     ) throws -> Run.Options {
         var options = Run.Options(seed: seed, plant: plant.flatMap(Run.Options.Plant.init(rawValue:)))
         if let scenario, !options.use(scenario: scenario) {
-            throw ValidationError("There is no scenario \"\(scenario)\"; --world knows hot-shard.")
+            throw ValidationError("There is no scenario \"\(scenario)\"; --world knows hot-shard and long-copy.")
         }
         for text in (reduce ?? "").split(separator: ",") {
             guard let reduction = Reduction(text: String(text)), options.reduce(reduction) else {

@@ -241,10 +241,10 @@ def a_controller_on_other_machines_is_followed(engine):
 
             def leader():
                 rows = cluster.json("group", "member", "list", "--node", added.address if gone.process is None else gone.address)
-                return next(row["address"] for row in rows if row["leader"])
+                return next((row["address"] for row in rows if row["leader"]), None)
 
-            cluster.run("group", "member", "add", str(added.number), added.address, "--node", leader(), timeout=60)
-            cluster.run("group", "member", "remove", str(gone.number), "--node", leader(), timeout=60)
+            cluster.run("group", "member", "add", str(added.number), added.address, "--node", wait_for("a leader", leader), timeout=60)
+            cluster.run("group", "member", "remove", str(gone.number), "--node", wait_for("a leader", leader), timeout=60)
             gone.kill()
             cluster.endpoints = added.address
             # A new map is heard of at once, and with it where its makers are.

@@ -56,6 +56,13 @@ def built(product):
         raise Failure(f"{product} was not built") from None
 
 
+def preloaded(directory, source):
+    """The environment of a process in which these C functions stand before the system's."""
+    library = os.path.join(directory, "preloaded.so")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-", "-ldl"], input=source.encode(), check=True)
+    return {"LD_PRELOAD": library}
+
+
 def own_mounts():
     """From here on, what this process mounts is seen by it and its children alone, and goes with them."""
     if os.geteuid() != 0:
@@ -77,7 +84,7 @@ def wait_for(what, probe, seconds=60.0, pause=0.05):
             last = probe()
             if last:
                 return last
-        except (Failure, ValueError, KeyError, IndexError) as error:
+        except (Failure, ValueError, KeyError, IndexError, FileNotFoundError) as error:
             last = error
         passed = time.monotonic() - began
         # Once more when the time is over: what came about in the last pause counts.
@@ -236,10 +243,17 @@ class Cluster:
             except Exception:
                 pass
         if kind is not None:
+            # First: a long report may be cut off, and these tell most.
+            print(*self.warnings()[-12:], sep="\n", file=sys.stderr)
             for node in self.nodes:
                 tail = "".join(open(node.log, errors="replace").readlines()[-int(os.environ.get("FLOTILLA_LOG_LINES", "8")):]) if os.path.exists(node.log) else ""
                 print(f"--- {node.log}\n{tail}", file=sys.stderr)
         subprocess.run(["rm", "-rf", self.path], check=False)
+
+    def warnings(self):
+        """Of all nodes, and what is worse, by their time."""
+        lines = [line for node in self.nodes if os.path.exists(node.log) for line in node.log_text().split("\n")]
+        return sorted(line for line in lines if line.split(" ")[1:2] in (["warning"], ["error"], ["critical"]))
 
     def group(self, gid):
         return [node for node in self.nodes if node.gid == gid]

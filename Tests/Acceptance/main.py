@@ -19,6 +19,7 @@ import move_checks  # noqa: F401
 import overload_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_checks  # noqa: F401
+import redis_failover_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runner

@@ -4,15 +4,32 @@ import os
 import random
 import signal
 import subprocess
+import time
 
 from abort_checks import all_at
 from checks import check
-from harness import Cluster, Writers, own_mounts, require, wait_for
+from harness import Cluster, Writers, own_mounts, preloaded, require, wait_for
+from redis_checks import NO_ELECTIONS, Line
+
+# Each sync takes 10 ms more, and none ends while there is a file at CHECK_STALL.
+SLOW_DISK = """
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+static int slowly(long call, int file) {
+    const char *stall = getenv("CHECK_STALL");
+    do usleep(10000); while (stall && access(stall, F_OK) == 0);
+    return syscall(call, file);
+}
+int fsync(int file) { return slowly(SYS_fsync, file); }
+int fdatasync(int file) { return slowly(SYS_fdatasync, file); }
+"""
 
 
 @check(["mixed"], alone="it takes all that the machine has")
 def a_move_converges_under_writers_at_full_rate(engine):
-    with Cluster(engine, shards=2).up() as cluster:
+    with Cluster(engine, shards=2) as cluster:
+        cluster.up(preloaded(cluster.path, SLOW_DISK))
         for writers, size in ((64, 64 << 10), (1024, 1 << 10)):
             result = cluster.json(
                 "bench", "move", "--size", "8", "--value-size", str(size), "--moves", "1", "--writers", str(writers),
@@ -21,6 +38,41 @@ def a_move_converges_under_writers_at_full_rate(engine):
             print(f"{writers} writers of {size >> 10} KiB: arrived after {result['moves'][0]['arrived'] / 1000:.1f} s")
         for gid in (100, 101):
             cluster.wait_replicas_agree(gid)
+        for node in cluster.nodes:
+            with open(f"/proc/{node.process.pid}/status") as status:
+                memory = next(int(line.split()[1]) for line in status if line.startswith("RssAnon")) >> 10
+            require(memory < 768, f"{node.directory} holds {memory} MiB")
+
+
+@check(["lmdb"], alone=NO_ELECTIONS)
+def a_stall_of_all_disks_is_waited_out(engine):
+    """For longer than an election timeout, as when they are one disk that somebody else writes much to."""
+    with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=True) as cluster:
+        stall = os.path.join(cluster.path, "stall")
+        cluster.up(preloaded(cluster.path, SLOW_DISK) | {"CHECK_STALL": stall})
+        with Line(cluster.leader(100).resp_port) as line:
+            require(line.ask("INCR", "count") == b":1", "the first write fails")
+            open(stall, "w").close()
+            line.send("INCR", "count")
+            time.sleep(0.9)
+            os.remove(stall)
+            require((answer := line.answer()) == b":2", f"the client heard {answer}")
+            require(line.ask("SLOWLOG", "GET", "1")[1][4] == ("*", b"$INCR", b"$count"), "it isn't among the slow commands")
+
+
+@check(["rocksdb"])
+def a_move_under_way_shows_in_the_status_of_its_target(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=2000"}) as cluster:
+        source = cluster.query()["shards"][0]
+        target = 101 if source == 100 else 100
+        said = cluster.run("controller", "join", f"{target}={cluster.addresses[target][0]}").decode()
+        require(f"group {target} has joined already" in said, f"a repeated join says {said!r}")
+        cluster.put_many([(f"key{number}", random.Random(number).randbytes(50_000).hex()) for number in range(100)])
+        cluster.move(0, target)
+        row = wait_for("bytes to arrive", lambda: [row for row in cluster.status(target)[0]["arriving"] if row.get("copiedBytes")])[0]
+        require((row["shardId"], row["from"]) == (0, source) and row["copiedBytes"] < row["totalBytes"], f"{row}")
+        move = cluster.json("controller", "moves")["moves"][0]
+        require(move["keys"] > 0 and move["totalBytes"] == row["totalBytes"] and move["remainingMs"] > 0, f"{move}")
 
 
 @check(["mixed"])

@@ -1,20 +1,25 @@
-"""Redis' clients on the cluster: each answer compared with that of a real redis-server, and clients that follow a shard."""
+"""Redis' clients on the cluster: each answer compared with that of a real redis-server, and what they may take of a node."""
 
+import contextlib
 import json
 import os
 import re
 import resource
 import shutil
-import signal
 import socket
 import subprocess
 import threading
 import time
+import urllib.request
 
+from abort_checks import all_at
 from checks import check
 from dashboard_checks import Dashboard, nodes_of
-from harness import ROOT, Cluster, Failure, free_ports, require, wait_for
-from placement_checks import shard_of
+from engine_checks import OTHER
+from harness import ROOT, Cluster, free_ports, require, wait_for
+from restore_checks import back_up, restore, stop as stop_nodes
+
+NO_ELECTIONS = "beside others a leader may lose its office for want of processors or of the disk, which its clients hear of"
 
 
 class Line:
@@ -291,6 +296,25 @@ INCR {x}m
 EXEC
 UNWATCH
 MULTI
+SET {y}a 1
+MSETNX {y}b 2 {y}a 2
+MGET {y}a {y}b
+MSETNX {y}b 3 {y}c 3 {y}b 4
+CONFIG GET maxmemory
+WAIT 0 0
+MGET {y}b {y}c
+DEL {y}a {y}b {y}c
+EXEC
+MULTI
+SLOWLOG RESET
+CONFIG GET maxmemory
+EXEC
+WATCH {x}m
+INCR {x}m
+MULTI
+TIME
+EXEC
+MULTI
 CLIENT FOO
 SET k v
 EXEC
@@ -376,18 +400,21 @@ COMMAND COUNT x
 COMMAND INFO nosuch
 COMMAND LIST FILTERBY
 COMMAND LIST FILTERBY PATTERN nosuch*
-COMMAND LIST FILTERBY PATTERN getra*
+COMMAND LIST FILTERBY PATTERN GETRA*
 COMMAND LIST FILTERBY WHAT x
+COMMAND LIST FILTERBY PATTERN slowlog*
 COMMAND DOCS nosuch
 COMMAND GETKEYS
 COMMAND GETKEYS GET
 COMMAND GETKEYS GET k
 COMMAND GETKEYS PING
+COMMAND GETKEYS ECHO a b
 COMMAND GETKEYS NOSUCH k
 COMMAND GETKEYS MSET a 1 b 2
 COMMAND GETKEYS DEL a b c
 COMMAND GETKEYS OBJECT ENCODING k
 WAIT 0 0
+WAIT -1 0
 WAIT 0 x
 WAIT 0 -1
 WAIT x 0
@@ -431,6 +458,7 @@ SCAN 0
 MSET {x}a 1 {x}b 2
 SET k v EX 100
 FLUSHALL WHAT
+FLUSHALL SYNC ASYNC
 DBSIZE
 FLUSHALL
 DBSIZE
@@ -445,7 +473,38 @@ QUIT
 
 # What these answer is each server's own, and has the same form.
 FORMS = ["TIME", "LOLWUT", "INFO", "HELLO", "CLIENT ID", "CLIENT INFO", "CLIENT LIST", "COMMAND COUNT", "CLUSTER SLOTS",
-         "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID"]
+         "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID", "MULTI", "TIME", "GET k", "INFO", "CLUSTER SLOTS", "EXEC"]
+
+# Of servers that have the password "sesame".
+GUARDED = """GET k
+GET
+NOSUCH
+PING
+MULTI
+EXEC
+HELLO
+HELLO 3
+HELLO 3 AUTH default wrong
+HELLO 2 AUTH nobody sesame
+AUTH wrong
+AUTH ''
+AUTH sesamesesame
+AUTH nobody sesame
+GET k
+AUTH sesame
+GET k
+AUTH wrong
+GET k
+RESET
+GET k
+AUTH default sesame
+GET k
+RESET
+HELLO 3 AUTH default sesame SETNAME me
+GET k
+CLIENT GETNAME
+RESET
+QUIT"""
 
 # Redis 7.0 doesn't have them: as the pages of Valkey say.
 LATER = [("SET e v IFEQ v", b"$-1"), ("SET e v", b"+OK"), ("SET e w IFEQ x", b"$-1"), ("SET e w IFEQ v", b"+OK"),
@@ -456,8 +515,16 @@ def form(answer):
     return (answer[0], *map(form, answer[1:])) if isinstance(answer, tuple) else answer[:1]
 
 
+def gets(*keys):
+    return b"".join(b"*2\r\n$3\r\nGET\r\n$%d\r\n%s\r\n" % (len(key), key.encode()) for key in keys)
+
+
 # Said at once, and answered until the connection ends.
 SPEECHES = [
+    b"SET k 0\r\nSETRANGE long 20000 x\r\n",
+    gets("k", "absent", "k", "k") + b"INCR k\r\n" + gets(*["k"] * 300),
+    b"MULTI\r\n" + gets(*"kkkk") + b"EXEC\r\n",
+    b"CLIENT REPLY SKIP\r\n" + gets(*"kkkkk"),
     b"SET k 1\r\nINCR k\r\nGET k\r\n",
     b"CLIENT REPLY SKIP\r\nNOSUCH\r\nPING a\r\n",
     b"CLIENT REPLY SKIP\r\nCLIENT REPLY SKIP\r\nPING a\r\nPING b\r\n",
@@ -478,55 +545,128 @@ def words(line):
     return shlex.split(line)
 
 
+@contextlib.contextmanager
+def redis_server(directory, password=None):
+    """The port of a cluster of one."""
+    # Its nodes talk to each other at a port of their own, which would be 10,000 above and might be somebody's.
+    port, bus = free_ports(2)
+    redis = subprocess.Popen(
+        [shutil.which("redis-server") or "redis-server", "--port", str(port), "--cluster-port", str(bus), "--bind",
+         "127.0.0.1", "--save", "", "--dir", directory, "--cluster-enabled", "yes"],
+        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    try:
+        wait_for("redis-server", lambda: can_connect(port))
+        with Line(port) as line:
+            line.ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+            wait_for("redis' cluster", lambda: b"cluster_state:ok" in line.ask("CLUSTER", "INFO"))
+            if password:
+                line.ask("CONFIG", "SET", "requirepass", password)
+        yield port
+    finally:
+        redis.kill()
+        redis.wait()
+
+
 @check(["rocksdb", "lmdb", "sqlite"])
 def redis_clients_hear_what_redis_says(engine):
     """Over a hundred commands, in both versions of the protocol."""
-    # Its nodes talk to each other at a port of their own, which would be 10,000 above and might be somebody's.
-    port, bus = free_ports(2)
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-flush"]).up() as cluster:
-        redis = subprocess.Popen(
-            [shutil.which("redis-server") or "redis-server", "--port", str(port), "--cluster-port", str(bus), "--bind",
-             "127.0.0.1", "--save", "", "--dir", cluster.path, "--cluster-enabled", "yes"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        try:
-            wait_for("redis-server", lambda: can_connect(port))
-            with Line(port) as line:
-                line.ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-                wait_for("redis' cluster", lambda: b"cluster_state:ok" in line.ask("CLUSTER", "INFO"))
-            different = []
-            for version in (2, 3):
-                with Line(port) as theirs, Line(cluster.group(100)[0].resp_port) as ours:
-                    for line in (theirs, ours):
-                        if version == 3:
-                            line.ask("HELLO", "3")
-                    for text in FORMS:
-                        expected, found = (line.ask(*words(text)) for line in (theirs, ours))
-                        if form(expected) != form(found):
-                            different.append(f"RESP{version} {text}: redis {expected!r:.400}, flotilla {found!r:.400}")
-                    for text in DIALOGUE.strip().split("\n"):
-                        expected, found = (ordered(line.ask(*words(text)), text) for line in (theirs, ours))
-                        if expected != found:
-                            different.append(f"RESP{version} {text}: redis {expected!r}, flotilla {found!r}")
-            require(not different, f"{len(different)} answers differ: " + "; ".join(different[:12]))
-            absent, named = absent_commands(port, cluster.group(100)[0].resp_port), commands_said_to_be_absent()
-            require(absent == named, f"docs/redis.md doesn't say why {sorted(absent - named)} aren't there, "
-                                     f"and says it of {sorted(named - absent)}, which are")
-            # Who has said everything and ends his side is still answered.
-            for speech in SPEECHES:
-                heard = [said_after(speech, at) for at in (port, cluster.group(100)[0].resp_port)]
-                require(heard[0] == heard[1], f"{speech} is answered {heard[0]} by redis, and {heard[1]} by flotilla")
-            # Writes that come in one packet are carried out in their order, those that answer with a value among them.
-            with Line(cluster.group(100)[0].resp_port) as line:
-                for text, expected in LATER:
-                    require((found := line.ask(*words(text))) == expected, f"{text} is answered {found}")
-                for turn in range(50):
-                    line.socket.sendall(b"SET k a%d\r\nGETSET k b%d\r\nAPPEND k c\r\nGET k\r\n" % (turn, turn))
-                    answers = [line.answer() for _ in range(4)]
-                    expected = [b"+OK", b"$a%d" % turn, b":%d" % len(f"b{turn}c"), b"$b%dc" % turn]
-                    require(answers == expected, f"a pipeline was answered {answers}, not {expected}")
-        finally:
-            redis.kill()
-            redis.wait()
+    with (Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-flush"]).up() as cluster,
+          redis_server(cluster.path) as port):
+        door = cluster.group(100)[0].resp_port
+        different = []
+        for version in (2, 3):
+            with Line(port) as theirs, Line(door) as ours:
+                for line in (theirs, ours):
+                    if version == 3:
+                        line.ask("HELLO", "3")
+                for text in FORMS:
+                    expected, found = (line.ask(*words(text)) for line in (theirs, ours))
+                    if form(expected) != form(found):
+                        different.append(f"RESP{version} {text}: redis {expected!r:.400}, flotilla {found!r:.400}")
+                different += [f"RESP{version} {sentence}" for sentence in differences(theirs, ours, DIALOGUE)]
+        different += described_otherwise(port, door)
+        require(not different, f"{len(different)} answers differ: " + "; ".join(different[:12]))
+        absent, named = absent_commands(port, door), commands_said_to_be_absent()
+        require(absent == named, f"docs/redis.md doesn't say why {sorted(absent - named)} aren't there, "
+                                 f"and says it of {sorted(named - absent)}, which are")
+        # Who has said everything and ends his side is still answered.
+        for speech in SPEECHES:
+            heard = [said_after(speech, at) for at in (port, door)]
+            require(heard[0] == heard[1], f"{speech} is answered {heard[0]} by redis, and {heard[1]} by flotilla")
+        # More than is read as one request, and than Redis sends to who has ended his side.
+        heard = said_after(gets(*["k", "long"] * 15) + b"DEL long\r\n", door)
+        require(heard == said_after(gets("k", "long"), port) * 15 + b":1\r\n", "a pipeline of long values is answered wrongly")
+        with Line(door) as line:
+            line.ask("SET", "brief", "v", "PX", 1)
+            time.sleep(0.01)
+        heard = said_after(gets("absent", "brief", "", "absent"), door).split(b"\r\n")
+        require([answer[:4] for answer in heard] == [b"$-1", b"$-1", b"-ERR", b"$-1", b""], f"a pipeline of reads: {heard}")
+        # Writes that come in one packet are carried out in their order, those that answer with a value among them.
+        with Line(door) as line:
+            for text, expected in LATER:
+                require((found := line.ask(*words(text))) == expected, f"{text} is answered {found}")
+            for turn in range(50):
+                line.socket.sendall(b"SET k a%d\r\nGETSET k b%d\r\nAPPEND k c\r\nGET k\r\n" % (turn, turn))
+                answers = [line.answer() for _ in range(4)]
+                expected = [b"+OK", b"$a%d" % turn, b":%d" % len(f"b{turn}c"), b"$b%dc" % turn]
+                require(answers == expected, f"a pipeline was answered {answers}, not {expected}")
+
+
+@check(["mixed"], alone=NO_ELECTIONS)
+def redis_clients_hear_what_redis_says_from_three_engines_that_agree(engine):
+    with (Cluster(engine, groups=(100,), controllers=1, resp=["--resp-flush"]).up() as cluster, redis_server(cluster.path) as port,
+          Line(port) as theirs, Line(cluster.leader(100).resp_port) as ours):
+        # WAIT counts replicas, and Redis has none. In the second part all keys go.
+        for part in re.sub(r"WAIT (0|-1) 0\n", "", DIALOGUE).partition("KEYS *\n"):
+            different = differences(theirs, ours, part)
+            require(not different, "; ".join(different[:12]))
+            cluster.wait_replicas_agree(100)
+
+
+@check(["rocksdb"])
+def redis_clients_are_asked_for_the_password_as_redis_does_and_nobody_sees_it(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=True) as cluster:
+        with open(os.open(os.path.join(cluster.path, "password"), os.O_CREAT | os.O_WRONLY, 0o600), "w") as file:
+            file.write("sesame\n")
+        cluster.resp_options = ["--resp-password-file", os.path.join(cluster.path, "password")]
+        node = cluster.up().group(100)[0]
+        with redis_server(cluster.path, password="sesame") as port, Line(port) as theirs, Line(node.resp_port) as ours:
+            for text in GUARDED.split("\n"):
+                answers = [line.ask(*words(text)) for line in (theirs, ours)]
+                expected, found = (form(answer) if isinstance(answer, tuple) else answer for answer in answers)
+                require(expected == found, f"{text}: redis {expected!r}, flotilla {found!r}")
+        require(said_after(gets(*"kkkk"), node.resp_port).count(b"-NOAUTH") == 4, "a pipeline is read without the password")
+        with Line(node.resp_port) as line, open(f"/proc/{node.process.pid}/cmdline") as arguments:
+            said = [line.ask(*words(text)) for text in ("AUTH sesame", "INFO", "CONFIG GET *", "CLIENT LIST", "SLOWLOG GET -1")]
+            require(said[0] == b"+OK" and "sesame" not in f"{said}{arguments.read()}{node.log_text()}", "the password can be seen")
+
+
+def differences(theirs, ours, dialogue):
+    different, times = [], []
+    for text in dialogue.strip().split("\n"):
+        times.append(time.monotonic())
+        expected, found = (ordered(line.ask(*words(text)), text) for line in (theirs, ours))
+        # The two were told the key's end a few lines before, one after the other: mostly within less than would show.
+        if text.startswith("TTL ") and expected[1:].isdigit() and found[1:].isdigit():
+            if abs(int(expected[1:]) - int(found[1:])) <= round(2 * (time.monotonic() - times[-16:][0])):
+                continue
+        if expected != found:
+            different.append(f"{text}: redis {expected!r}, flotilla {found!r}")
+    return different
+
+
+def described_otherwise(theirs, ours):
+    """What clients route by: arity, places of keys, and whether a command writes. And the group that it is documented in."""
+    def described(line, name):
+        info, docs = line.ask("COMMAND", "INFO", name)[1], line.ask("COMMAND", "DOCS", name)
+        if not isinstance(info, tuple):
+            return None
+        fields = dict(zip(docs[2][1::2], docs[2][2::2]))
+        return (len(info), info[1:3], info[4:7], {b"+write", b"+readonly"} & set(info[3]), fields[b"$group"], b"$summary" in fields)
+
+    with Line(theirs) as redis, Line(ours) as line:
+        pairs = [(described(redis, name[1:]), described(line, name[1:])) for name in line.ask("COMMAND", "LIST")[1:]]
+    return [f"COMMAND: redis {expected}, flotilla {found}" for expected, found in pairs if expected and expected != found]
 
 
 def absent_commands(theirs, ours):
@@ -573,31 +713,6 @@ def can_connect(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-RUBY = """
-require "redis"
-class Lie < StandardError; end
-$stdout.sync = true
-ports, number = ARGV, 0
-client = nil
-until $stdin.closed?
-  begin
-    client ||= Redis.new(cluster: ports.map { |port| "redis://127.0.0.1:#{port}" }, timeout: 5)
-    client.set("ruby #{number}", number.to_s)
-    raise Lie, "ruby #{number} has another value" unless client.get("ruby #{number}") == number.to_s
-    puts number
-    number += 1
-  rescue Lie
-    raise
-  rescue StandardError
-    # In a failover errors of its own get out, such as ReloadNeeded, and it keeps what it knows of a cluster through some:
-    # a new one asks again.
-    client = nil
-    sleep 0.05
-  end
-end
-"""
-
-
 @check(["rocksdb"])
 def redis_clients_that_take_nothing_shut_nobody_out(engine):
     """They ask for four times what the node may hold, and read none of it."""
@@ -620,218 +735,24 @@ def redis_clients_that_take_nothing_shut_nobody_out(engine):
             line.socket.close()
 
 
-@check(["rocksdb", "lmdb", "sqlite", "mixed"])
-def redis_clients_follow_shards_and_leaders(engine):
-    """redis-py's cluster client and Ruby's write while every shard moves and a leader is killed: what they were told is there."""
-    import redis
-    from redis.cluster import ClusterNode, RedisCluster
-    import logging
-    logging.disable(logging.CRITICAL)
-    with Cluster(engine, resp=True).up() as cluster:
-        ports = [node.resp_port for node in cluster.nodes if node.gid]
-        stop, written, troubles, failures = threading.Event(), [{} for _ in range(8)], {}, []
-
-        def connect():
-            return RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", port) for port in ports], socket_timeout=5)
-
-        def write(number):
-            client = None
-            while not stop.is_set():
-                key, value = f"writer {number} / {len(written[number])}", str(time.time())
-                try:
-                    client = client or connect()
-                    client.set(key, value)
-                    found = client.get(key)
-                    if found != value.encode():
-                        failures.append(f"{key} is {found!r}, not {value}")
-                    written[number][key] = value
-                except Exception as error:
-                    # In a failover redis-py lets out more than its RedisError (RedisClusterException is none, and 4.3.4 breaks
-                    # with a TypeError where it copies what it knows of nodes that are gone): a new client asks again.
-                    troubles[number] = repr(error)
-                    if not isinstance(error, (redis.exceptions.RedisError, OSError)):
-                        client = None
-                    time.sleep(0.05)
-
-        def have_written(counts):
-            """Whether each writer got 20 further than the count that it had."""
-            late = [number for number, count in enumerate(counts) if len(written[number]) <= count + 20]
-            require(not late, f"writers {late} aren't that far; their clients' last errors: {troubles}")
-            return True
-
-        threads = [threading.Thread(target=write, args=(number,)) for number in range(8)]
-        for thread in threads:
-            thread.start()
-        ruby_log = open(os.path.join(cluster.path, "ruby"), "ab")
-        ruby = subprocess.Popen(["ruby", "-e", RUBY, *map(str, ports)], stdin=subprocess.PIPE, stdout=ruby_log, stderr=ruby_log)
-
-        def told_ruby():
-            # Through a descriptor of its own: to seek in the one that Ruby has would move where it writes.
-            with open(ruby_log.name) as said:
-                lines = said.read().split("\n")[:-1]
-            if ruby.poll() is not None:
-                raise Failure(f"Ruby has ended: {[line for line in lines if not line.isdigit()][:2]}")
-            return lines
-
-        try:
-            wait_for("writes", lambda: have_written([0] * 8) and len(told_ruby()) > 20)
-            before = cluster.query()["shards"]
-            for shard, gid in enumerate(before):
-                cluster.move(shard, 101 if gid == 100 else 100)
-            cluster.wait_settled(120)
-            leader = cluster.leader(101)
-            leader.kill(signal.SIGKILL)
-            counts, ruby_count = [len(keys) for keys in written], len(told_ruby())
-            wait_for("writes after the leader's end", lambda: have_written(counts))
-            wait_for("Ruby's writes after the leader's end", lambda: len(told_ruby()) > ruby_count + 20)
-            leader.start()
-            numbers = told_ruby()
-        finally:
-            stop.set()
-            ruby.kill()
-            ruby.wait()
-            for thread in threads:
-                thread.join(60)
-        require(not failures, f"{len(failures)} wrong answers: {failures[:4]}")
-        require(numbers == [str(number) for number in range(len(numbers))], f"Ruby says {numbers[-3:]}")
-        written.append({f"ruby {number}": number for number in numbers})
-        contents = cluster.contents()
-        lost = [key for keys in written for key, value in keys.items() if contents.get(key) != value]
-        require(not lost, f"{len(lost)} acknowledged writes are lost: {lost[:4]}")
-
-
-@check(["rocksdb", "lmdb", "sqlite", "mixed"])
-def a_redis_client_hears_of_a_move_once_and_of_nothing_else(engine):
-    """Each of eight connections sends commands to a shard that goes back and forth, and follows where it is sent."""
-    with Cluster(engine, resp=True).up() as cluster:
-        keys = [key for key in (f"key{number}" for number in range(20000)) if shard_of(key, 8) == 0]
-        cluster.put_many([(key, "x" * 4096) for key in keys])
-        first = cluster.leader(cluster.query()["shards"][0])
-        stop, counts, sent, others = threading.Event(), [0] * 8, [[] for _ in range(8)], []
-
-        def work(number):
-            line, counter = Line(first.resp_port), keys[number]
-            line.ask("SET", counter, 0)
-            while not stop.is_set():
-                answer = line.ask("INCR", counter)
-                if answer.startswith(b"-MOVED "):
-                    sent[number].append(answer)
-                    line.socket.close()
-                    line = Line(int(answer.rsplit(b":", 1)[1]))
-                elif answer == b":%d" % (counts[number] + 1):
-                    counts[number] += 1
-                else:
-                    return others.append(answer)
-            line.socket.close()
-
-        threads = [threading.Thread(target=work, args=(number,)) for number in range(8)]
-        for thread in threads:
-            thread.start()
-        moves = 6
-        try:
-            for _ in range(moves):
-                before = list(counts)
-                wait_for("writes", lambda: all(count > old + 20 for count, old in zip(counts, before)) or others)
-                cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
-                cluster.wait_settled(120)
-        finally:
-            stop.set()
-            for thread in threads:
-                thread.join(60)
-        require(not others, f"clients heard {others[:4]}")
-        told = [len(answers) for answers in sent]
-        require(max(told) <= moves, f"in {moves} moves clients were sent on {told} times: {max(sent, key=len)}")
-
-
-@check(["rocksdb", "mixed"])
-def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
-    """Clients that know of no cluster count through moves and two leaders' ends, and every count is exact."""
-    import redis
-    with Cluster(engine, resp=["--resp-proxy"]).up() as cluster:
-        ports = [node.resp_port for node in cluster.nodes if node.gid]
-        plain = redis.Redis(port=ports[0], socket_timeout=15)
-        keys = [f"key {number}" for number in range(200)]
-        for key in keys:
-            plain.set(key, key.upper())
-        require(plain.mget(keys) == [key.upper().encode() for key in keys], "MGET over all slots lacks something")
-        require(plain.exists(*keys) == 200 and plain.dbsize() == 200, f"of 200 keys {plain.exists(*keys)} exist, and {plain.dbsize()} count")
-        require({key.decode() for key in plain.scan_iter(count=50)} == set(keys), "SCAN doesn't list what there is")
-        require(plain.info("server")["redis_mode"] == "standalone", "it speaks of a cluster")
-        with plain.pipeline(transaction=False) as pipe:
-            for key in keys:
-                pipe.append(key, "!").get(key)
-            require(pipe.execute()[1::2] == [f"{key.upper()}!".encode() for key in keys], "a pipeline's reads don't see its writes")
-        require(plain.delete(*keys[:50]) == 50 and plain.dbsize() == 150, "DEL over many slots leaves some")
-
-        stop, counts, failures = threading.Event(), [0] * 8, []
-
-        def count(number):
-            """Sends each write again under its number until it is answered, to whichever node answers."""
-            line, token, turn = None, None, number
-            while not stop.is_set() and not failures:
-                try:
-                    if line is None:
-                        line = Line(ports[turn % len(ports)], timeout=3)
-                    if token is None:
-                        token = line.ask("FLOTILLA.SESSION", "NEW")[1:]
-                    line.ask("FLOTILLA.SESSION", token, counts[number] + 1)
-                    answer = line.ask("INCR", f"counter {number}")
-                except OSError:
-                    answer = b"-"
-                if answer == b":%d" % (counts[number] + 1):
-                    counts[number] += 1
-                elif answer.startswith(b":"):
-                    failures.append(f"counter {number} is {answer!r} after {counts[number]}")
-                else:
-                    if line is not None:
-                        line.socket.close()
-                    line, turn = None, turn + 1
-                    time.sleep(0.02)
-
-        written = {}
-
-        def write():
-            """With a client that knows of no cluster, and of no numbers."""
-            turn = 0
-            while not stop.is_set():
-                client = redis.Redis(port=ports[turn % len(ports)], socket_timeout=5)
-                try:
-                    while not stop.is_set():
-                        key, value = f"plain {len(written)}", str(time.time())
-                        client.set(key, value)
-                        if (found := client.get(key)) != value.encode():
-                            failures.append(f"{key} is {found!r}, not {value}")
-                        written[key] = value
-                except (redis.exceptions.RedisError, OSError):
-                    turn += 1
-                    time.sleep(0.02)
-
-        threads = [threading.Thread(target=count, args=(number,)) for number in range(8)] + [threading.Thread(target=write)]
-        for thread in threads:
-            thread.start()
-        try:
-            wait_for("counts", lambda: failures or min(counts) > 20)
-            for shard, gid in enumerate(cluster.query()["shards"]):
-                cluster.move(shard, 101 if gid == 100 else 100)
-            cluster.wait_settled(120)
-            for gid in (100, 101):
-                leader = cluster.leader(gid)
-                leader.kill(signal.SIGKILL)
-                before = [*counts, len(written)]
-                wait_for("counts after a leader's end", lambda: failures or all(
-                    now > then + 20 for now, then in zip([*counts, len(written)], before)))
-                leader.start()
-        finally:
-            stop.set()
-            for thread in threads:
-                thread.join(60)
-        require(not failures, f"{failures[:4]}")
-        found = [int(cluster.get(f"counter {number}")) for number in range(8)]
-        contents = cluster.contents()
-        lost = [key for key, value in written.items() if contents.get(key) != value]
-        require(not lost, f"{len(lost)} acknowledged writes are lost: {lost[:4]}")
-        # The last one may have had no answer.
-        require(all(0 <= now - told <= 1 for now, told in zip(found, counts)), f"counted {counts}, found {found}")
+@check(["rocksdb"])
+def what_redis_clients_leave_with_a_node_stays_within_its_budget(engine):
+    """Twice the budget or more of each: transactions that never end, a byte behind a large command, writes for a group that is gone."""
+    large = b"$8000000\r\n" + bytes(8_000_000) + b"\r\n"
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy", "--memory-budget", "256"]).up() as cluster:
+        owner = cluster.query()["shards"][0]
+        node = cluster.group(101 if owner == 100 else 100)[0]
+        cluster.group(owner)[0].kill()
+        for speech in (b"MULTI\r\n" + (b"SET k " + b"x" * 60_000 + b"\r\n") * 260, b"*2\r\n$6\r\nSELECT\r\n" + large + b"*",
+                       b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n" + large):
+            with contextlib.ExitStack() as lines:
+                for _ in range(72):
+                    with contextlib.suppress(OSError):
+                        lines.enter_context(socket.create_connection(("127.0.0.1", node.resp_port), timeout=10)).sendall(speech)
+                with open(f"/proc/{node.process.pid}/status") as file:
+                    held = next(int(row.split()[1]) for row in file if row.startswith("RssAnon")) >> 10
+                print(f"{speech[:16]}: {held} MiB")
+                require(held < 448, f"{speech[:16]}: the node holds {held} MiB")
 
 
 @check(["rocksdb"])
@@ -863,6 +784,52 @@ def idle_redis_clients_take_little(engine):
         for client in clients:
             client.close()
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+
+
+@check(["rocksdb", "lmdb", "sqlite"])
+def a_keys_end_survives_move_conversion_and_restore(engine):
+    end, shape = 4_000_000_000_123, dict(replicas=1, controllers=1, shards=1, resp=True)
+
+    def owner(cluster):
+        return cluster.group(cluster.query()["shards"][0])[0]
+
+    def ask(cluster, *command):
+        with Line(owner(cluster).resp_port) as line:
+            return line.ask(*command)
+
+    with Cluster(engine, **shape).up() as old, Cluster(OTHER[engine], **shape) as new:
+        ask(old, "SET", "k", "v", "PXAT", end)
+        all_at(old, 101 if owner(old).gid == 100 else 100)
+        node = owner(old)
+        stop_nodes([node])
+        old.run("snapshot", "convert", "--from", node.directory, "--to", node.directory + "-new", "--engine", OTHER[engine])
+        node.directory, node.engine = node.directory + "-new", OTHER[engine]
+        require(json.loads(old.run("snapshot", "dump", node.directory))["endMs"] == end, "the inspector shows another end")
+        old.up(join=False)
+        require((found := ask(old, "PEXPIRETIME", "k")) == b":%d" % end, f"moved and converted, it ends at {found}")
+        stop_nodes(old.nodes)
+        archive = os.path.join(old.path, "backup")
+        back_up(old, [node.directory for node in old.nodes], archive)
+        code, _, err = restore(archive, new.path, new, OTHER[engine])
+        require(code == 0, f"restore: exit {code}: {err}")
+        new.up(join=False)
+        require((found := ask(new, "PEXPIRETIME", "k")) == b":%d" % end, f"restored, it ends at {found}")
+
+
+@check(["rocksdb"])
+def redis_commands_are_counted_for_prometheus(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=True) as cluster:
+        ports = dict(zip((100, 101), free_ports(2)))
+        for gid, port in ports.items():
+            cluster.group(gid)[0].arguments = lambda words=cluster.group(gid)[0].arguments() + ["--http-port", str(port)]: words
+        owner = cluster.up().query()["shards"][0]
+        for gid, port in ports.items():
+            said_after(gets(*"kkkkk") + b"PING\r\n", cluster.group(gid)[0].resp_port)
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
+                page = answer.read().decode()
+            for line in ("commands_total 6\n", 'command_duration_seconds_count{command="get"} 5\n', "connections ",
+                         f"redirects_total {0 if gid == owner else 5}\n", "slow_commands_total "):
+                require(f"\nflotilla_redis_{line}" in page, f"group {gid} doesn't say {line!r}")
 
 
 @check(["rocksdb"])
@@ -904,55 +871,3 @@ def the_hottest_keys_are_named(engine):
             stop.set()
             for thread in threads:
                 thread.join(60)
-
-
-@check(["rocksdb"])
-def redis_tools_work_on_the_cluster(engine):
-    """redis-cli follows MOVED and a new leader, redis-benchmark finds the nodes and goes on while shards move, and keys end."""
-    with Cluster(engine, resp=True).up() as cluster:
-        port = str(cluster.group(100)[0].resp_port)
-
-        def cli(*words):
-            done = subprocess.run(["redis-cli", "-c", "-p", port, *words], capture_output=True, timeout=30)
-            return done.stdout.decode().strip()
-
-        for number in range(20):
-            require(cli("set", f"key{number}", "v", "px", "700" if number % 2 else "600000") == "OK", "a SET isn't answered OK")
-        for number in range(0, 20, 2):
-            require(cli("get", f"key{number}") == "v", f"key{number} is gone")
-        # Nothing is written meanwhile: the log's time must pass for those who look.
-        time.sleep(0.8)
-        gone = [number for number in range(20) if cli("get", f"key{number}") == ""]
-        require(gone == list(range(1, 20, 2)), f"these have ended: {gone}")
-        require(cluster.get("key1") is None and cluster.get("key2") == "v", "flotilla kv sees other keys")
-        def benchmark(count):
-            return subprocess.Popen(
-                ["redis-benchmark", "--cluster", "-p", port, "-t", "set,get,incr", "-n", str(count), "-c", "20", "-P", "8", "-q"],
-                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-
-        def end(running):
-            text = running.communicate(timeout=120)[0].decode().replace("\r", "\n")
-            require(running.returncode == 0 and "requests per second" in text, f"redis-benchmark: {text[-400:]}")
-            return text
-
-        # A page of keys has 1,000: those behind it may be drawn too.
-        cluster.put_many([(f"{{any}}{number:04}", "v") for number in range(1500)])
-        drawn = set()
-        for node in cluster.nodes:
-            if node.gid:
-                done = subprocess.run(["redis-cli", "-p", str(node.resp_port)], input=b"RANDOMKEY\n" * 100, capture_output=True, timeout=30)
-                drawn.update(word for word in done.stdout.decode().split() if word.startswith("{any}"))
-        require(any(key > "{any}1000" for key in drawn), f"only these are drawn: {sorted(drawn)[-3:]}")
-        text = end(benchmark(3000))
-        require("rror" not in text, f"redis-benchmark: {text[-400:]}")
-        running = benchmark(40000)
-        for shard, gid in enumerate(cluster.query()["shards"]):
-            cluster.move(shard, 101 if gid == 100 else 100)
-        cluster.wait_settled(120)
-        end(running)
-        # A leader is gone, and redis-cli is told by another node who leads now.
-        leader = next(node for node in cluster.nodes if node is cluster.leader(101))
-        leader.kill(signal.SIGKILL)
-        for number in range(20):
-            wait_for(f"key{number} to be written", lambda: cli("set", f"key{number}", str(number)) == "OK")
-        require([cli("get", f"key{number}") for number in range(20)] == [str(number) for number in range(20)], "values differ")

@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from checks import check
-from harness import Cluster, Failure, free_ports, own_mounts, require, wait_for
+from harness import Cluster, Failure, free_ports, own_mounts, preloaded, require, wait_for
 
 
 def refused(what, call):
@@ -101,12 +101,12 @@ def a_request_with_a_long_id_does_not_stop_the_controller(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
         def leader():
             rows = cluster.json("controller", "status")
-            return next(cluster.addresses[0][row["id"]] for row in rows if row["role"] == "Leader")
+            return next((cluster.addresses[0][row["id"]] for row in rows if row["role"] == "Leader"), None)
         request = controller_pb2.JoinRequest(
             request_id=b"x" * 600, force=True,
             groups=[controller_pb2.GroupAddresses(gid=200, addresses=["127.0.0.1:1"])])
         sentence = refused("an id of 600 bytes", lambda: rpc.unary(
-            leader(), "Controller/Join", request, controller_pb2.ConfigResponse))
+            wait_for("a leader", leader), "Controller/Join", request, controller_pb2.ConfigResponse))
         require("INVALID_ARGUMENT" in sentence and "600 bytes" in sentence, sentence)
         for node in cluster.group(0):
             node.kill()
@@ -134,13 +134,9 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 @check(["rocksdb"])
 def a_leader_whose_clock_is_ahead_ends_no_session(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
-        source, library = (os.path.join(cluster.path, f"clock.{end}") for end in ("c", "so"))
-        with open(source, "w") as file:
-            file.write(CLOCK)
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
         wrong = cluster.group(100)[0]
         wrong.kill()
-        wrong.start({"LD_PRELOAD": library, "CHECK_CLOCK_AHEAD": str(365 * 86400)})
+        wrong.start(preloaded(cluster.path, CLOCK) | {"CHECK_CLOCK_AHEAD": str(365 * 86400)})
         wait_for("the node to be back", lambda: any(
             row["id"] == 0 and row["role"] != "Offline" for row in cluster.status(100)))
         for _ in range(20):
@@ -339,12 +335,14 @@ def a_leader_short_of_disk_gives_way_to_who_has_room(engine):
 def a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced(engine):
     with Cluster(engine, groups=(100,), shards=1, retain=50).up() as cluster:
         leader = cluster.leader(100)
-        follower, other = (node for node in cluster.group(100) if node is not leader)
+        follower = next(node for node in cluster.group(100) if node is not leader)
         follower.kill()
         # Nothing that an engine could make shorter: it comes in pieces of 256 KiB, sixteen or so. Their pauses last long
         # enough to stop the leader in between; the new leader's snapshot takes as long, and is a part of what is printed.
         cluster.put_many([(f"key{number}", os.urandom(2000).hex()) for number in range(1000)])
-        follower.start({"FLOTILLA_FAILPOINTS": "piece-fetched=80"})
+        leader = cluster.leader(100)
+        other = next(node for node in cluster.group(100) if node not in (leader, follower))
+        follower.start({"FLOTILLA_FAILPOINTS": "piece-fetched=160"})
 
         def arrives():
             for place, _, files in os.walk(follower.directory):

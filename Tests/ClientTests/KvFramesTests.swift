@@ -60,7 +60,8 @@ import Wire
     private func transaction(_ random: inout Random) -> KvTransaction {
         let steps = (0..<Int.random(in: 0..<12, using: &random)).map { _ in
             let action: KeyAction =
-                switch Int.random(in: 0..<13, using: &random) {
+                switch Int.random(in: 0..<14, using: &random) {
+                case 13: .deleteRange(from: random.bytes(99), to: random.bytes(99), limit: Int(random.number(9_999)))
                 case 12: .check(condition(&random), orSkip: Int(random.number(9_999)))
                 case 9: .addDecimal(random.bytes(20))
                 case 10: .list(from: random.bytes(99), limit: Int(random.number(9_999)))

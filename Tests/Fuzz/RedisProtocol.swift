@@ -19,6 +19,7 @@ public func testOneInput(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         // An empty word takes six bytes on the line, and an array's head here.
         precondition(decoder.heldBytes <= 9 * count, "\(decoder.heldBytes) bytes are held of \(count)")
         do throws(ProtocolError) {
+            if count % 2 == 0 { _ = decoder.nextGets(1...8) }
             while let words = try decoder.next() {
                 precondition(!words.isEmpty, "a command without a name")
                 guard tell(words, &conversation, &answer) else { return 0 }
@@ -68,7 +69,7 @@ private func outcome(of transaction: KvTransaction) -> KvOutcome {
         case .append, .overwrite: .length(step.key.count)
         case .add(let number): .number(number)
         case .list: .pairs([])
-        case .deleteAll: .number(0)
+        case .deleteAll, .deleteRange: .number(0)
         }
     }
     return KvOutcome(answers, time: 5)

@@ -24,6 +24,26 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         return (commands, nil)
     }
 
+    @Test(arguments: ["", "*", "*2\r\n$4\r\nEC"]) func theRoomOfALargeCommandGoesWithIt(rest: String) throws {
+        var decoder = CommandDecoder()
+        bytes("*1\r\n$1000000\r\n\(String(repeating: "x", count: 1_000_000))\r\n\(rest)").withUnsafeBytes {
+            decoder.receive($0)
+        }
+        #expect(try decoder.next()?.count == 1)
+        #expect(decoder.capacity < 1_024 && decoder.heldBytes == rest.utf8.count)
+    }
+
+    @Test func getsAreTakenTogetherUpToWhatIsNoneOrIsNotWhole() throws {
+        let get = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
+        var decoder = CommandDecoder()
+        bytes(get + get.lowercased() + "PING\r\n" + get + get).dropLast().withUnsafeBytes { decoder.receive($0) }
+        #expect(decoder.nextGets(3...9) == [])
+        #expect(decoder.nextGets(2...9) == [bytes("k"), bytes("k")])
+        #expect(try decoder.next() == [bytes("PING")])
+        #expect(decoder.nextGets(1...9) == [bytes("k")])
+        #expect(try decoder.next() == nil)
+    }
+
     @Test(arguments: [1, 2, 3, 7, .max]) func commandsComeOutAsTheyWentInHoweverTheyArrive(pieces: Int) {
         let text =
             "*2\r\n$3\r\nGET\r\n$1\r\nk\r\nPING\r\n*3\r\n$3\r\nSET\r\n$0\r\n\r\n$4\r\n\r\n\r\n\r\n*0\r\n*1\r\n$4\r\nQUIT\r\n"

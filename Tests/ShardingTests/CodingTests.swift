@@ -30,8 +30,8 @@ import Testing
             KvTransaction(
                 [
                     KeyStep([1], .addDecimal([0x31])), KeyStep([1], .list(from: [2], limit: 3)),
-                    KeyStep([1], .check(.absent, orSkip: 1)),
-KeyStep([1], .deleteAll(limit: 4)), KeyStep([1], .delete(if: .version(.max))),
+                    KeyStep([1], .check(.absent, orSkip: 1)), KeyStep([1], .deleteRange(from: [2], to: [3], limit: 4)),
+                    KeyStep([1], .deleteAll(limit: 4)), KeyStep([1], .delete(if: .version(.max))),
                 ], guards: [KeyGuard([1], .version(1))]), stamp),
     ]
 

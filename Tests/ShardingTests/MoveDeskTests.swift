@@ -297,6 +297,24 @@ import Testing
         #expect(desk.fetching.isEmpty)
     }
 
+    @Test func onlySoManyCopiesComeAtOnceAndChangesDoNotWaitForThem() {
+        var desk = TargetDesk()
+        var calls = (0...TargetDesk.copiesAtOnce).map { number in
+            var other = order(.through(9))
+            other.shard = ShardEpoch(shard: ShardID(clamping: 100 + number), epoch: 2)
+            return StageCall(other)
+        }
+        let steps = calls.indices.map { number in
+            _ = calls[number].heard(.absent, &desk)
+            return calls[number].heard(.absent, &desk)
+        }
+        #expect(steps.dropLast().allSatisfy { $0 == .fetch } && steps.last.flatMap(code) == .busy)
+        var following = StageCall(order(.through(9)))
+        #expect(following.heard(.staged(copy(hashes, through: 5)), &desk) == .follow(after: 5))
+        calls[0].end(&desk)
+        #expect(calls[TargetDesk.copiesAtOnce].heard(.absent, &desk) == .fetch)
+    }
+
     @Test func whatCameBetweenTheLookAndTheTurnIsNotFetchedAgain() {
         var desk = TargetDesk()
         var call = StageCall(order)

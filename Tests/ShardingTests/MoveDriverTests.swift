@@ -525,6 +525,30 @@ import Testing
         #expect(bench.driver.running.isEmpty && bench.count(where: isPrepare) == 0, "not without end")
     }
 
+    @Test(arguments: [KvError.Code.copyDiffers, .unavailable])
+    func copiesThatAreNotWhatWasSentAbortTheMoveAndOtherFailuresDoNot(code: KvError.Code) throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        try bench.answer(.leader("a2"), where: isLeader)
+        try bench.answer(.decision(nil)) { $0 == .decision(shard) }
+        try bench.answer(.done) { $0 == .command(.expect(shard)) }
+        try bench.answer(.prepared(PreparedShard(through: 5, bytes: 0), by: "a2"), where: isPrepare)
+        for code in [.copyDiffers, code] { try bench.answer(.failed(.init("no", code: code)), where: isStage) }
+        #expect(bench.count { $0 == .command(.reject(shard)) } == (code == .copyDiffers ? 1 : 0))
+        #expect(bench.notes.contains { $0.contains("the move is aborted") } == (code == .copyDiffers))
+    }
+
+    @Test func aMemberThatComesWhileAnActivationIsAwaitedIsAsked() throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        try bench.answer(.leader(nil), where: isLeader)
+        try bench.answer(.decision(.activated(hashes))) { $0 == .decision(shard) }
+        try bench.answer(.done) { $0 == .report(shard, .activated) }
+        bench.driver.observe(Self.leader(4))
+        bench.pass(50)
+        #expect(bench.count { isStage($0, of: 4) } == 1)
+    }
+
     @Test func anActivationThatNobodyElseAppliesIsGivenUpAndBegunAgain() throws {
         var bench = Bench(Self.leader())
         try bench.give(Self.map())

@@ -111,6 +111,18 @@ import Testing
         for count in [-1, 1] { #expect(KvTransaction([KeyStep([1], .check(.absent, orSkip: count))]).flaw != nil) }
     }
 
+    @Test func aRangeEndsBelowItsEndAndWithItsTag() throws {
+        let bench = try Bench.group()
+        for key in ["{a}1", "{a}2", "{a}3", "{a}4", "{b}1"] { _ = try bench.write(key, .put(value: [])) }
+        func delete(_ start: String, _ end: String) throws -> [KeyAnswer] {
+            try take(bench, [("{a}", .deleteRange(from: bytes(start), to: bytes(end), limit: 9))])
+        }
+        #expect(try delete("{a}4", "{a}2") == [.number(0)])
+        #expect(try delete("{a}2", "{a}4") == [.number(2)])
+        #expect(try delete("{a}2", "{z}") == [.number(1)])
+        #expect(try bench.get("{a}1") == "" && bench.get("{b}1") == "")
+    }
+
     @Test func manyKeysOfATagAreListedAndDeletedTogether() throws {
         let bench = try Bench.group()
         for number in 0..<600 {

@@ -46,6 +46,13 @@ import Testing
         #expect(report.moves >= 2)
     }
 
+    @Test(arguments: UInt64(1)...6) func aShardIsFrozenForAMomentWhateverItsSize(seed: UInt64) {
+        var options = World.Options(seed: seed)
+        let isKnown = options.use(scenario: "long-copy")
+        let report = World.run(options)
+        #expect(isKnown && report.violation == nil, "seed \(seed): \(report.violation ?? "")")
+    }
+
     @Test func aScenarioThatNobodyKnowsIsRefused() {
         var options = World.Options(seed: 1)
         let isKnown = options.use(scenario: "cold-shard")

@@ -76,8 +76,8 @@ extension Answer {
         public var commandsPerSecond: Double
         /// Commands whose client was sent to another node.
         public var redirectsPerSecond: Double
- /// Commands that took long enough for `SLOWLOG`.
- public var slowPerSecond: Double
+        /// Commands that took long enough for `SLOWLOG`.
+        public var slowPerSecond: Double
         /// Since the last update, the most frequent first.
         public var commands: [RedisCommand]
     }

@@ -58,7 +58,7 @@ struct NodeRates: Sendable, Equatable {
             let old = earlier.map { $0.redis ?? redis }
             commandsPerSecond = perSecond(redis.commands.since(old?.commands ?? 0))
             redirectsPerSecond = perSecond(redis.redirects.since(old?.redirects ?? 0))
- slowCommandsPerSecond = perSecond(redis.slow.since(old?.slow ?? 0))
+            slowCommandsPerSecond = perSecond(redis.slow.since(old?.slow ?? 0))
             for (name, total) in redis.latencies {
                 let latency = old?.latencies[name].map { total.since($0) } ?? total
                 guard latency.count > 0 else { continue }

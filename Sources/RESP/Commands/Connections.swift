@@ -26,9 +26,11 @@ extension Command {
             guard number == 0 else { throw CommandError("ERR SELECT is not allowed in cluster mode") }
             return .say(.ok)
         },
-        connection("readonly", 1, flags, "Does nothing: leaders alone read.") { _ in .say(.ok) },
-        connection("readwrite", 1, flags, "Does nothing: leaders alone read.") { _ in .say(.ok) },
-        connection("asking", 1, flags, "Does nothing: a shard has one owner at any time.") { _ in .say(.ok) },
+        connection("readonly", 1, flags, group: "cluster", "Does nothing: leaders alone read.") { _ in .say(.ok) },
+        connection("readwrite", 1, flags, group: "cluster", "Does nothing: leaders alone read.") { _ in .say(.ok) },
+        connection("asking", 1, flags, group: "cluster", "Does nothing: a shard has one owner at any time.") { _ in
+            .say(.ok)
+        },
         connection("client", -2, flags, "What is known of connections.") { _ throws(CommandError) in throw .syntax }
             .with(clients),
         connection("multi", 1, flags, group: "transactions", "Begins a transaction.") { _ in .turn(.multi) },

@@ -94,7 +94,7 @@ extension Command {
         },
         Command(
             "copy", -3, .two, ["write", "denyoom"], group: "generic", "Copies a value to another key.", make: copy),
-        Command("object", -2, ["readonly"], group: "generic", "How a value is kept.") { _ throws(CommandError) in
+        Command("object", -2, [], group: "generic", "How a value is kept.") { _ throws(CommandError) in
             throw .syntax
         }.with([
             Command(

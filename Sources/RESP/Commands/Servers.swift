@@ -8,8 +8,10 @@ extension Command {
         server("info", -1, "What the node says of itself.") { words in
             .ask(.info(words.rest().map { Arguments.word($0).lowercased() }))
         },
-        server("wait", 3, "How many others have what was acknowledged.") { words throws(CommandError) in
-            guard try words.integer() >= 0, try words.integer(or: lateness) >= 0
+        Command("wait", 3, flags, group: "generic", "How many others have what was acknowledged.") {
+            words throws(CommandError) in
+            _ = try words.integer()
+            guard try words.integer(or: lateness) >= 0
             else { throw CommandError("ERR timeout is negative") }
             return .ask(.replicas)
         },
@@ -28,12 +30,18 @@ extension Command {
             server("slowlog|len", 2, "How many there are.") { _ in .ask(.slowLog(.length)) },
             server("slowlog|reset", 2, "Forgets them.") { _ in .ask(.slowLog(.reset)) },
         ]),
-        server("lolwut", -1, "Which program this is.") { _ in .say(.lines("Flotilla: a fleet of Raft groups.\n")) },
+        Command("lolwut", -1, ["readonly", "fast"], group: "server", "Which program this is.") { _ in
+            .say(.lines("Flotilla: a fleet of Raft groups.\n"))
+        },
         server("cluster", -2, "Which node serves which slots.", make: none).with(cluster),
         server("command", -1, "What commands there are.") { _ in .say(.array(sorted.map(\.description))) }
             .with(commands),
-        Command("flushall", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.", make: flush),
-        Command("flushdb", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.", make: flush),
+        Command(
+            "flushall", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.",
+            make: flush),
+        Command(
+            "flushdb", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.",
+            make: flush),
         server("flotilla.session", -2, "Lets a write be sent again without being carried out twice.", make: session),
     ]
 
@@ -46,11 +54,12 @@ extension Command {
         _ name: String, _ arity: Int, _ summary: String,
         make: @escaping @Sendable (inout Arguments) throws(CommandError) -> Request
     ) -> Command {
-        Command(name, arity, .none, flags, group: "server", summary, make: make)
+        Command(name, arity, .none, flags, group: name.hasPrefix("cluster") ? "cluster" : "server", summary, make: make)
     }
 
     private static func flush(_ words: inout Arguments) throws(CommandError) -> Request {
-        while !words.isAtEnd { guard ["ASYNC", "SYNC"].contains(try words.word()) else { throw .syntax } }
+        let manner = words.isAtEnd ? "SYNC" : try words.word()
+        guard ["ASYNC", "SYNC"].contains(manner), words.isAtEnd else { throw .syntax }
         return .ask(.flush)
     }
 
@@ -127,7 +136,7 @@ extension Command {
             let (filter, value) = (try words.word(), try words.pattern())
             guard ["PATTERN", "MODULE", "ACLCAT"].contains(filter) else { throw .syntax }
             // There are neither modules nor categories.
-            let pattern = Glob(value)
+            let pattern = Glob(Array(Arguments.word(value).lowercased().utf8))
             let found = filter == "PATTERN" ? names.filter { pattern.matches(Array($0.utf8)) } : []
             return .say(.array(found.map { .string($0) }))
         },
@@ -147,12 +156,11 @@ extension Command {
                 throw CommandError("ERR Invalid command specified")
             }
             if words.count > 1, let below = meant.subcommands[Arguments.word(words[1])] { meant = below }
+            guard meant.keys.first > 0 else { throw CommandError("ERR The command has no key arguments") }
             guard meant.takes(words.count) else {
                 throw CommandError("ERR Invalid number of arguments specified for command")
             }
-            let keys = meant.keys.keys(of: words)
-            guard !keys.isEmpty else { throw CommandError("ERR The command has no key arguments") }
-            return .say(.array(keys.map { .bytes($0) }))
+            return .say(.array(meant.keys.keys(of: words).map { .bytes($0) }))
         },
     ]
 

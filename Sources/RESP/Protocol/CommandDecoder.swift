@@ -37,6 +37,9 @@ public struct CommandDecoder: Sendable {
         bytes.count - start + argumentBytes + arguments.count * Self.argumentOverhead
     }
 
+    /// What it has taken for bytes that come.
+    package var capacity: Int { bytes.capacity }
+
     public mutating func receive(_ more: UnsafeRawBufferPointer) {
         if start == bytes.count {
             forget()
@@ -90,30 +93,62 @@ public struct CommandDecoder: Sendable {
         }
     }
 
+    /// The keys of the `GET`s that come next, as clients write them; none, unless there are enough.
+    public mutating func nextGets(_ wanted: ClosedRange<Int>) -> [[UInt8]] {
+        guard missing == 0, bytes.count - start > wanted.lowerBound * Self.get.count else { return [] }
+        var (keys, end): ([[UInt8]], Int) = ([], start)
+        bytes.withUnsafeBufferPointer { bytes in
+            while keys.count < wanted.upperBound,
+                bytes[end...].starts(with: Self.get) || bytes[end...].starts(with: Self.smallGet)
+            {
+                var at = end + Self.get.count
+                guard let key = Self.word(in: bytes, &at) else { return }
+                keys.reserveCapacity(16)
+                keys.append(key)
+                end = at
+            }
+        }
+        guard wanted.contains(keys.count) else { return [] }
+        skip(to: end)
+        return keys
+    }
+
+    private static let get = Array("*2\r\n$3\r\nGET\r\n".utf8)
+    private static let smallGet = Array("*2\r\n$3\r\nget\r\n".utf8)
+
+    private static func number(
+        behind mark: Unicode.Scalar, digitsMax: Int, in bytes: UnsafeBufferPointer<UInt8>, _ at: inout Int
+    ) -> Int? {
+        guard at < bytes.count, bytes[at] == UInt8(ascii: mark) else { return nil }
+        var (number, end) = (0, at + 1)
+        while end < bytes.count, end <= at + digitsMax, (0x30...0x39).contains(bytes[end]) {
+            number = number * 10 + Int(bytes[end] - 0x30)
+            end += 1
+        }
+        guard end > at + 1, end + 2 <= bytes.count, bytes[end] == 0x0D, bytes[end + 1] == 0x0A else { return nil }
+        at = end + 2
+        return number
+    }
+
+    /// A short one that is whole.
+    private static func word(in bytes: UnsafeBufferPointer<UInt8>, _ at: inout Int) -> [UInt8]? {
+        guard let length = number(behind: "$", digitsMax: 4, in: bytes, &at), at + length + 2 <= bytes.count else {
+            return nil
+        }
+        defer { at += length + 2 }
+        return Array(UnsafeBufferPointer(rebasing: bytes[at..<at + length]))
+    }
+
     /// A short command as clients write it, if all of it is here. Everything else is read, and judged, line by line.
     private mutating func wholeCommand() -> [[UInt8]]? {
         var at = start
         let words = bytes.withUnsafeBufferPointer { bytes -> [[UInt8]]? in
-            func number(behind mark: Unicode.Scalar, digitsMax: Int) -> Int? {
-                guard at < bytes.count, bytes[at] == UInt8(ascii: mark) else { return nil }
-                var (number, end) = (0, at + 1)
-                while end < bytes.count, end <= at + digitsMax, (0x30...0x39).contains(bytes[end]) {
-                    number = number * 10 + Int(bytes[end] - 0x30)
-                    end += 1
-                }
-                guard end > at + 1, end + 2 <= bytes.count, bytes[end] == 0x0D, bytes[end + 1] == 0x0A else {
-                    return nil
-                }
-                at = end + 2
-                return number
-            }
-            guard let count = number(behind: "*", digitsMax: 1), count > 0 else { return nil }
+            guard let count = Self.number(behind: "*", digitsMax: 1, in: bytes, &at), count > 0 else { return nil }
             var words: [[UInt8]] = []
             words.reserveCapacity(count)
             for _ in 0..<count {
-                guard let length = number(behind: "$", digitsMax: 4), at + length + 2 <= bytes.count else { return nil }
-                words.append(Array(UnsafeBufferPointer(rebasing: bytes[at..<at + length])))
-                at += length + 2
+                guard let word = Self.word(in: bytes, &at) else { return nil }
+                words.append(word)
             }
             return words
         }
@@ -157,6 +192,10 @@ public struct CommandDecoder: Sendable {
     private mutating func skip(to position: Int) {
         start = position
         searched = position
+        // Room that `heldBytes` doesn't count must not be kept for the sake of a few bytes.
+        if start > Self.lineBytesMax, start > bytes.count / 2 {
+            (bytes, start, searched) = (Array(bytes[start...]), 0, 0)
+        }
     }
 
     /// Without its end, which is a line feed and perhaps a carriage return.

@@ -10,7 +10,7 @@ extension GroupFront {
     /// What is asked of the log at once: one round of the group for all of it.
     struct Submission {
         fileprivate(set) var proposals: [Proposal<GroupReply>] = []
-        fileprivate(set) var reads: [ClientRead] = []
+        var reads: [ClientRead] = []
         /// When it came, of `HostClock.nanoseconds`.
         let start = HostClock.nanoseconds()
         /// Told true before several reads are answered one behind the other, and false after them.

@@ -212,7 +212,7 @@ final class GroupFront: KvHandler {
 
     static let crowded = KvError(.busy, "too many answers wait for this client", retryAfterMilliseconds: 20)
 
-    private static func invalid(key: [UInt8]) -> KvError? {
+    static func invalid(key: [UInt8]) -> KvError? {
         do throws(KeyspaceError) { try Limits.check(key: key) } catch {
             return KvError(.invalidArgument, error.description)
         }
@@ -317,10 +317,10 @@ final class GroupFront: KvHandler {
             guard let count = try knownShardCount(reader) else {
                 return .said(KvResponse(id: id, error(.wrongGroup(shard: 0))))
             }
-            switch try reader.record(of: key, shardCount: count) {
+            let shard = Slot.shard(of: key, shardCount: count)
+            switch try reader.record(of: key, in: shard) {
             case .failure(let refusal): return refused(id, refusal)
             case .success(let record):
-                let shard = Slot.shard(of: key, shardCount: count)
                 if !isLast, let end = record?.end, try end <= clock(of: shard, reader) { return .overdue }
                 return .said(KvResponse(id: id, .value(record?.value)))
             }

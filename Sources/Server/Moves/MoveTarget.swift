@@ -157,15 +157,13 @@ final class MoveTarget: Sendable {
                 let note = StagedShard(hashes: ShardHashes(), sessions: 0, through: through).encoded
                 return try host.stage(name, StagedFamily(family: nil, note: note))
             }
-            let family = try host.load(manifest, from: "\(directory)/0")
+            let family = try self.load(manifest, from: "\(directory)/0", host)
             do {
                 let snapshot = try node.engine.snapshot()
                 defer { snapshot.close() }
                 let found = try ShardRows.hashes(of: family, in: snapshot)
                 if let refusal = call.refusal(ofLoaded: found, sent: manifest.contentHash) {
-                    // Every file was what was sent, and yet the shard isn't: this disk or an engine lies.
-                    node.log.critical("\(refusal.message); the copy is thrown away, and the source keeps its own")
-                    throw refusal
+                    throw self.alarming(refusal)
                 }
                 let sessions = try ShardRows.sessions(of: family, in: snapshot)
                 let note = StagedShard(hashes: found, sessions: sessions, through: through).encoded
@@ -180,6 +178,22 @@ final class MoveTarget: Sendable {
             metadata: [
                 "epoch": "\(order.shard.epoch)", "form": "\(manifest?.format ?? "none")", "as of": "\(through)",
             ])
+    }
+
+    /// Some engines look at the content hash themselves. What has merely been damaged on its way is fetched again.
+    private func load(
+        _ manifest: FamilyManifest, from directory: String, _ host: ReplicaHost<GroupMachine>
+    ) throws -> FamilyID {
+        do throws(EngineError) { return try host.load(manifest, from: directory) } catch {
+            guard case .corruption = error, ExportFile.areWhole(manifest, in: directory) else { throw error }
+            throw alarming(KvError(.copyDiffers, error.description))
+        }
+    }
+
+    /// Every file was what was sent, and yet the shard isn't: a disk or an engine lies.
+    private func alarming(_ refusal: KvError) -> KvError {
+        node.log.critical("\(refusal.message); the copy is thrown away, and the source keeps its own")
+        return refusal
     }
 
     /// Forgets what no entry of the log can map any more, and says what is staged besides.

@@ -81,11 +81,7 @@ final class ShardMover: Sendable {
 
     private func carryOut(_ question: MoveQuestion) async -> MoveAnswer {
         do { return try await answer(question) } catch {
-            let refusal = refusal(in: error)
-            return .failed(
-                .init(
-                    reason(of: error), isForGood: [.failedPrecondition, .invalidArgument].contains(refusal?.code),
-                    isBusy: refusal?.code == .busy))
+            return .failed(.init(reason(of: error), code: refusal(in: error)?.code))
         }
     }
 

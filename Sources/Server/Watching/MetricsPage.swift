@@ -5,8 +5,7 @@ internal import Telemetry
 /// (https://etcd.io/docs/v3.6/metrics/). Pure.
 package enum MetricsPage {
     package static func text(
-        _ status: NodeStatus, process: ProcessUsage, memory: MemoryUsage = MemoryUsage(held: 0, budget: 0),
-        redis: RedisUsage? = nil
+        _ status: NodeStatus, process: ProcessUsage, memory: MemoryUsage = MemoryUsage(held: 0, budget: 0)
     ) -> String {
         var page = MetricsText()
         page.gauge(
@@ -73,7 +72,7 @@ package enum MetricsPage {
                 status.lastIndex - min(status.lastIndex, member.matchIndex), [("To", "\(member.id)")])
         }
         if status.gid != .controller { moves(status, &page) }
-        if let redis { self.redis(redis, &page) }
+        if let redis = status.redis { self.redis(redis, &page) }
         shards(status.shards, &page)
         page.gauge("process_start_time_seconds", "Unix seconds.", Double(status.startedAt) / 1000)
         page.gauge("process_resident_memory_bytes", "Resident memory.", process.residentBytes)
@@ -87,16 +86,17 @@ package enum MetricsPage {
         return page.text
     }
 
-    private static func redis(_ usage: RedisUsage, _ page: inout MetricsText) {
-        page.gauge("flotilla_redis_connections", "Connections of Redis' clients.", UInt64(usage.connections))
+    private static func redis(_ usage: NodeStatus.Redis, _ page: inout MetricsText) {
+        page.gauge("flotilla_redis_connections", "Connections of Redis' clients.", usage.connections)
+        page.counter("flotilla_redis_commands_total", "Commands of Redis' clients.", usage.commands)
         page.counter(
             "flotilla_redis_redirects_total", "Commands whose client was sent to another node.", usage.redirects)
         page.counter(
             "flotilla_redis_slow_commands_total", "Commands that took as long as those of SLOWLOG.", usage.slow)
-        for command in usage.commands {
+        for (name, latency) in usage.latencies.sorted(by: { $0.key < $1.key }) {
             page.histogram(
                 "flotilla_redis_command_duration_seconds", "Commands of Redis' clients, from arrival to their answer.",
-                command.latency, [("command", command.name)])
+                latency, [("command", name)])
         }
     }
 

@@ -13,19 +13,16 @@ package struct NodeHTTP: Sendable {
     let replica: @Sendable () -> NodeStatus
     let status: @Sendable () async throws -> NodeStatus
     let memory: @Sendable () -> MemoryUsage
-    let redis: @Sendable () -> RedisUsage?
 
     package init(
         failure: @escaping @Sendable () -> String?, replica: @escaping @Sendable () -> NodeStatus,
         status: @escaping @Sendable () async throws -> NodeStatus,
-        memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
-        redis: @escaping @Sendable () -> RedisUsage? = { nil }
+        memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) }
     ) {
         self.failure = failure
         self.replica = replica
         self.status = status
         self.memory = memory
-        self.redis = redis
     }
 
     package func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
@@ -44,7 +41,7 @@ package struct NodeHTTP: Sendable {
         }
         if question.path == "/metrics" {
             do {
-                let page = MetricsPage.text(try await status(), process: .now, memory: memory(), redis: redis())
+                let page = MetricsPage.text(try await status(), process: .now, memory: memory())
                 return .text(200, page, type: MetricsText.contentType)
             } catch { return .text(503, "no status: \(error)\n") }
         }

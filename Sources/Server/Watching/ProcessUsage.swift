@@ -1,6 +1,5 @@
 internal import FoundationEssentials
 internal import Glibc
-package import Telemetry
 
 /// What this process takes of the machine, under the names that Prometheus gives it.
 package struct ProcessUsage: Sendable {
@@ -41,23 +40,5 @@ package struct MemoryUsage: Sendable {
     package init(held: Int, budget: Int) {
         self.held = held
         self.budget = budget
-    }
-}
-
-/// What was counted of Redis' clients.
-package struct RedisUsage: Sendable {
-    var connections: Int
-    var redirects: UInt64
-    var slow: UInt64
-    /// Those that went to the group or the node, by their names.
-    var commands: [(name: String, latency: DurationHistogram)]
-
-    package init(
-        connections: Int, redirects: UInt64, slow: UInt64 = 0, commands: [(name: String, latency: DurationHistogram)]
-    ) {
-        self.connections = connections
-        self.redirects = redirects
-        self.slow = slow
-        self.commands = commands
     }
 }

@@ -16,4 +16,6 @@ package enum MovePlant: Sendable {
     case skipsHashes
     /// The source removes its copy without a look at it.
     case collectsUncompared
+    /// The shard is frozen, and then copied.
+    case freezesFirst
 }

@@ -80,11 +80,19 @@ public enum MoveAnswer: Sendable, Equatable {
         public var isForGood: Bool
         /// It is being done already.
         public var isBusy: Bool
+        /// A member's copy isn't what the source has sent.
+        public private(set) var isDamage = false
 
         public init(_ reason: String, isForGood: Bool = false, isBusy: Bool = false) {
             self.reason = reason
             self.isForGood = isForGood
             self.isBusy = isBusy
+        }
+
+        /// - Parameter code: of whoever has refused; `nil`: nobody has answered.
+        public init(_ reason: String, code: KvError.Code?) {
+            self.init(reason, isForGood: [.failedPrecondition, .invalidArgument].contains(code), isBusy: code == .busy)
+            isDamage = code == .copyDiffers
         }
 
         public var description: String { reason }
@@ -105,6 +113,8 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
     case waits(ShardEpoch, from: GroupID, MoveAnswer.Failure)
     /// It has failed for so long that it is ended.
     case comesNoFurther(ShardEpoch, from: GroupID)
+    /// Too few members have a copy that reads as its source's did.
+    case copyDiffers(ShardEpoch, from: GroupID)
     /// The target has had no leader for so long that the shard stays.
     case nobodyTakes(ShardEpoch, GroupID)
     case mapNames([String])
@@ -119,7 +129,7 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
 
     public var isError: Bool {
         switch self {
-        case .foreignControllers, .overruled, .goneFromHere: true
+        case .foreignControllers, .overruled, .goneFromHere, .copyDiffers: true
         default: false
         }
     }
@@ -133,6 +143,8 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
         case .waits(let shard, let gid, let why): "move of shard \(shard.shard) from group \(gid) waits: \(why)"
         case .comesNoFurther(let shard, let gid):
             "the move of shard \(shard.shard) from group \(gid) has come no further for too long, and is ended"
+        case .copyDiffers(let shard, let gid):
+            "copies of shard \(shard.shard) aren't what group \(gid) has sent: the move is aborted, and the shard stays there; look at both groups' directories with `snapshot verify`"
         case .nobodyTakes(let shard, let gid):
             "group \(gid) has had no leader for too long: shard \(shard.shard) stays here"
         case .mapNames(let addresses): "the shard map now names \(addresses.joined(separator: ", "))"

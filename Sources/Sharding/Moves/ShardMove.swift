@@ -38,7 +38,7 @@ struct ShardMove: Sendable {
         case preparing(CopyProgress)
         case copying(CopyProgress, StagingRound)
         case freezing(CopyProgress)
-        case rejecting
+        case rejecting(MoveNote?)
         case staging(FrozenShard, StagingRound)
         case activating(ShardHashes)
         case reportingActivation(ShardHashes)
@@ -80,6 +80,7 @@ struct ShardMove: Sendable {
     var note: MoveNote? {
         switch phase {
         case .preparing(let copy) where copy.rounds == 0: .bringing(shard, from: from)
+        case .rejecting(let reason): reason
         case .freezing: .freezing(shard, from: from, bytesLeft: bytesLeft)
         default: nil
         }
@@ -194,6 +195,7 @@ struct ShardMove: Sendable {
         guard goal == self.goal || plant == .countsEarlierRounds else { return .wait }
         var isActivated = false
         var word = answer.failure.isBusy ? StagingRound.Word.isFetching : .failed
+        if answer.failure.isDamage { word = .hasDamaged }
         if case .staged(let value) = answer { (isActivated, word) = (value, .hasIt) }
         switch phase {
         case .copying(let copy, var round):
@@ -247,8 +249,8 @@ struct ShardMove: Sendable {
         }
     }
 
-    private mutating func reject() -> Step {
-        phase = .rejecting
+    private mutating func reject(_ reason: MoveNote? = nil) -> Step {
+        phase = .rejecting(reason)
         return .ask([.command(.reject(shard))])
     }
 
@@ -264,7 +266,7 @@ struct ShardMove: Sendable {
         var copy = copy
         bytesLeft = copy.rounds > 0 ? copy.left(for: prepared) : 0
         // Where an earlier try has frozen it, there is no time for rounds.
-        if prepared.isFrozen || copy.isEnough(for: prepared) {
+        if prepared.isFrozen || copy.isEnough(for: prepared) || plant == .freezesFirst {
             phase = .freezing(copy)
             return .ask([.freeze(shard, after: copy.rounds > 0 ? copy.through : nil, at: source)])
         }
@@ -279,7 +281,8 @@ struct ShardMove: Sendable {
         phase = .copying(copy, round)
         switch round.verdict(now: now) {
         case .open: return askAgain(late)
-        case .tooFew: return obstacle(round)
+        // Another try would copy the same again.
+        case .tooFew: return round.isRuledOutByDamage ? reject(.copyDiffers(shard, from: from)) : obstacle(round)
         case .enough: return askToPrepare(copy)
         }
     }

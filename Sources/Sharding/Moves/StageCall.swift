@@ -72,6 +72,8 @@ public struct StageCall: Sendable {
             }
             return .follow(after: staged.through)
         case .absent:
+            // What is frozen waits for no place.
+            if hasTurn, case .through = order.goal, !desk.beginCopy(shard) { return isBeingFetched }
             if hasTurn { return .fetch }
             guard takeTurn(&desk) else { return isBeingFetched }
             // It may have come between the look and the turn.
@@ -123,7 +125,7 @@ public struct StageCall: Sendable {
         sum.add(found.session)
         guard sum.description != contentHash ?? ContentHash().description, plant != .skipsHashes else { return nil }
         return KvError(
-            .failedPrecondition,
+            .copyDiffers,
             "shard \(shard.shard) reads as \(sum), and group \(order.source.gid) sent \(contentHash ?? "nothing")")
     }
 

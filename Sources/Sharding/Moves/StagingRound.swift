@@ -21,6 +21,8 @@ struct StagingRound: Sendable {
         /// An earlier order is being carried out, however long that takes. It is to be asked again.
         case isFetching
         case failed
+        /// Its copy wasn't what the source had sent, and has been thrown away.
+        case hasDamaged
     }
 
     private static let laggardsWait: Milliseconds = 1_000
@@ -40,6 +42,7 @@ struct StagingRound: Sendable {
     /// Those that are fetching, and when they are to be asked again.
     private var restsUntil: [ReplicaID: Milliseconds] = [:]
     private(set) var staged: [Member] = []
+    private var damagedVoters = 0
     /// Once a quorum has it: the others are waited for until then.
     private var end: Milliseconds?
 
@@ -65,6 +68,7 @@ struct StagingRound: Sendable {
         }
         waiting.remove(member.id)
         restsUntil[member.id] = nil
+        if word == .hasDamaged, member.standing == .voter { damagedVoters += 1 }
         guard word == .hasIt else { return }
         staged.append(member)
         guard end == nil, stagedVoters >= needed else { return }
@@ -87,6 +91,9 @@ struct StagingRound: Sendable {
         case .frozen: !lacksLeader || now >= end ? .enough : .open
         }
     }
+
+    /// Whatever the others say. One bad disk and a failure that passes don't end a move.
+    var isRuledOutByDamage: Bool { membership.voters.count - damagedVoters < needed }
 
     private var lacksLeader: Bool { waiting.contains(leader) }
 
@@ -140,7 +147,7 @@ struct ActivationRound: Sendable {
         let life = member.incarnation
         asked.remove(life)
         if isActivated { activated.insert(life) }
-        words[life] = word
+        words[life] = word == .hasDamaged ? .failed : word
         restsUntil[life] = now + (word == .hasIt && !hasQuorum ? Self.pause : Self.longPause)
     }
 

@@ -2,12 +2,28 @@ public import Keyspace
 
 /// Which shards a member is fetching. Each order to stage one is a `StageCall` of its own.
 public struct TargetDesk: Sendable {
+    /// From all sources together; a source makes as many for all targets (`ExportTable.openMax`). More than come from one
+    /// source, so that one that stands still leaves room for others.
+    public static let copiesAtOnce = 8
+
     public private(set) var fetching: Set<ShardEpoch> = []
+    /// Those of them of which a whole copy is fetched. To follow changes nobody waits for a place: the shard may be frozen.
+    private var copying: Set<ShardEpoch> = []
 
     public init() {}
 
     mutating func take(_ shard: ShardEpoch) -> Bool { fetching.insert(shard).inserted }
-    mutating func release(_ shard: ShardEpoch) { fetching.remove(shard) }
+
+    /// False: as many are under way as may be.
+    mutating func beginCopy(_ shard: ShardEpoch) -> Bool {
+        if copying.count < Self.copiesAtOnce { copying.insert(shard) }
+        return copying.contains(shard)
+    }
+
+    mutating func release(_ shard: ShardEpoch) {
+        fetching.remove(shard)
+        copying.remove(shard)
+    }
 
     /// Of staged shards that no entry can map any more, those that may be forgotten now.
     public func removable(_ stale: [ShardEpoch]) -> [ShardEpoch] { stale.filter { !fetching.contains($0) } }

@@ -103,7 +103,10 @@ struct KeyModel {
             let names = named(step.key).filter { !$0.lexicographicallyPrecedes(start) }.prefix(limit)
             return .pairs(names.map { KvPair(key: $0, value: contents[$0]?.value ?? []) })
         case .deleteAll(let limit):
-            let names = named(step.key).prefix(limit)
+            return execute(KeyStep(step.key, .deleteRange(from: [], to: [], limit: limit)), on: &contents, at: time)
+        case .deleteRange(let start, let end, let limit):
+            let names = named(step.key).drop { $0.lexicographicallyPrecedes(start) }
+                .prefix { end.isEmpty || $0.lexicographicallyPrecedes(end) }.prefix(limit)
             for name in names { contents[name] = nil }
             return .number(Int64(names.count))
         default: return execute(step.action, on: &contents[step.key], at: time)
@@ -160,7 +163,8 @@ struct KeyModel {
             held = Held(value: value, end: held?.end)
             return .value(value, end: held?.end)
         case .check(let condition, _): return .done(condition.holds(of: held) == true)
-        case .read, .rename, .copy, .list, .deleteAll: return held.map { .value($0.value, end: $0.end) } ?? .absent
+        case .read, .rename, .copy, .list, .deleteAll, .deleteRange:
+            return held.map { .value($0.value, end: $0.end) } ?? .absent
         }
     }
 

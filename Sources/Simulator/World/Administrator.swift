@@ -80,7 +80,7 @@ extension World {
         guard administrator.isJoined else { return join(administrator.founders) }
         guard !isHealed, administrator.actions < options.actionsMax, let map = administrator.map else { return nil }
         administrator.actions += 1
-        if options.scenario == .hotShard {
+        if options.scenario != nil {
             // As soon as it has arrived, it goes back.
             guard let row = maps.last?.row(0), row.move == nil,
                 let gid = map.groups.keys.sorted().first(where: { $0 != row.gid })

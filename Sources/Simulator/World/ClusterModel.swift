@@ -167,7 +167,7 @@ struct ClusterModel {
                 switch step.action {
                 case .rename(let other, _), .copy(let other, _): wrote(other)
                 case .check: continue
-                case .deleteAll:
+                case .deleteAll, .deleteRange:
                     for name in versions.keys where name.starts(with: step.key) && values[name] == nil { wrote(name) }
                 default: break
                 }

@@ -42,7 +42,7 @@ struct Knobs {
     init(_ random: inout SplitMix64, _ options: World.Options) {
         func pick<Value>(_ values: [Value]) -> Value { values[Int.random(in: values.indices, using: &random)] }
         // There it is the load that is out of the ordinary.
-        let isHot = options.scenario == .hotShard
+        let (isHot, isLong) = (options.scenario != nil, options.scenario == .longCopy)
         var configuration = ReplicaDriver.Configuration()
         configuration.core.electionTimeout = 250
         configuration.core.heartbeatInterval = 50
@@ -69,14 +69,14 @@ struct Knobs {
         groups = isHot ? 2 : min(pick([1, 2, 2, 3, 3, 4]), max(1, options.groupsMax))
         shardCount = isHot ? 1 : pick([1, 2, 5])
         clients = min(isHot ? 8 : pick([1, 2, 3, 4]), max(1, options.clientsMax))
-        keys = isHot ? 40 : pick([1, 2, 4, 6])
+        keys = isLong ? pick([10, 100, 1_000]) : isHot ? 40 : pick([1, 2, 4, 6])
         sessionLifetime = pick([1_200, 3_000, 20_000])
         attemptPatience = pick([60, 200, 700])
         clientPace = isHot ? 1 : pick([30, 80, 250])
         // Of callers there are 64, or 1,024.
-        operationsMax = isHot ? pick([8, 128]) : pick([1, 3, 8])
+        operationsMax = isLong ? 1 : isHot ? pick([8, 128]) : pick([1, 3, 8])
         changesMembers = !isHot && Bool.random(using: &random)
-        rowsInPiece = pick(isHot ? [50, 500] : [1, 3, 50])
+        rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50])
         changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)

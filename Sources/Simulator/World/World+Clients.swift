@@ -28,12 +28,12 @@ extension World {
     static func key(_ number: Int) -> [UInt8] { Array("key\(number)".utf8) }
 
     /// Behind the keys by themselves comes one number for some that are changed together.
-    var subjects: Range<Int> { 0..<knobs.keys + (options.scenario == .hotShard ? 0 : 1) }
+    var subjects: Range<Int> { 0..<knobs.keys + (options.scenario == nil ? 1 : 0) }
     private static let family = ["{t}a", "{t}b", "{t}c"].map { Array($0.utf8) }
     func names(_ subject: Int) -> [[UInt8]] { subject < knobs.keys ? [Self.key(subject)] : Self.family }
 
     /// Some keys end, and are only touched by transactions, which say by which time they go.
-    func ends(_ key: Int) -> Bool { options.scenario != .hotShard && (key % 3 == 2 || key >= knobs.keys) }
+    func ends(_ key: Int) -> Bool { options.scenario == nil && (key % 3 == 2 || key >= knobs.keys) }
     var wallTime: UInt64 { UInt64(Self.epoch + Int64(now)) }
 
     private mutating func stepsOnKeyThatEnds(_ value: [UInt8]) -> [KeyAction] {
@@ -80,6 +80,7 @@ extension World {
             case 7: KvTransaction([KeyStep(a, .rename(to: b, replaces: chance(50))), KeyStep(b, .read)])
             case 8: KvTransaction([KeyStep(a, .copy(to: b, replaces: chance(50))), KeyStep(b, .read)])
             case 9: KvTransaction([KeyStep(a, .set(value: value, .lasts(delay(400)))), KeyStep(a, .read)])
+            case 10: KvTransaction([KeyStep(prefix, .deleteRange(from: a, to: b, limit: 2)), KeyStep(c, .read)])
             default: KvTransaction([KeyStep(a, .append(value)), KeyStep(a, .read), KeyStep(b, .append(value))])
             }
         if !transaction.isRead, chance(40) {

@@ -13,6 +13,7 @@ extension World {
         let reader = GroupReader(shell.layout, in: view)
         // In one write with the end of its move, and with what was written afterwards: nobody ever copies it.
         guard try reader.frozen(shard) != nil else { return }
+        frozenAt[shard] = frozenAt[shard] ?? now
         frozen[shard] = try reader.hashes(shard.shard)
         let family = try reader.family(shard.shard)
         for (key, name) in subjects.flatMap({ key in names(key).map { (key, $0) } }) {
@@ -47,6 +48,17 @@ extension World {
         }
         activatedBy[shard] = membership.index
         report.moves += 1
+        try checkOutage(shard, keys: activation.hashes.user.count)
+    }
+
+    /// Milliseconds from a freeze to its activation where nothing fails: a fixed number of messages and writes, at their slowest.
+    private static let outageMax: UInt64 = 150
+
+    private func checkOutage(_ shard: ShardEpoch, keys: UInt64) throws {
+        guard options.scenario == .longCopy, let since = frozenAt[shard] else { return }
+        let sentence = "nobody served \(shard), of \(keys) keys, for \(now - since) ms"
+        note(nil, sentence)
+        if now - since > Self.outageMax { try violate("\(sentence), though nothing fails") }
     }
 
     /// Those who are to have staged it have it. To be asked once the model knows all of the write that has activated the shard: it
@@ -181,7 +193,7 @@ extension World {
 
     /// However much is written into it, a shard that moves arrives, and no leader loses its office for it.
     func checkScenario() throws {
-        guard options.scenario == .hotShard else { return }
+        guard options.scenario != nil else { return }
         // A move has up to eight rounds, each of which waits behind whatever all callers have put into the log: on the
         // slowest disks that is more than half a second. Founding takes the time of two rounds more.
         if report.moves < options.faultyTime / 6_000 {

@@ -85,11 +85,7 @@ extension World {
     private typealias Hear = (inout World, MoveAnswer) throws -> Void
 
     private static func failed(_ failure: PeerFailure) -> MoveAnswer {
-        .failed(
-            MoveAnswer.Failure(
-                failure.reason,
-                isForGood: [.failedPrecondition, .invalidArgument].contains(failure.refusal?.code),
-                isBusy: failure.refusal?.code == .busy))
+        .failed(MoveAnswer.Failure(failure.reason, code: failure.refusal?.code))
     }
 
     private static func answer(_ result: PeerResult, by leader: String? = nil) -> MoveAnswer {

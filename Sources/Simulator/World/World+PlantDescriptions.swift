@@ -37,6 +37,8 @@ extension World.Plant: PlantedBug {
             PlantDescription(
                 "a client takes silence for a request that never left", "jetcd 0.8.2",
                 ["nothing was done"])
+        case .freezesFirst:
+            PlantDescription("a shard is frozen, and then copied", "Flotilla, before decision 0027", ["nobody served"])
         case .ownCommandsWait:
             PlantDescription(
                 "what clients have waiting keeps the group's own commands out, and so a hot shard from being frozen",

@@ -94,6 +94,8 @@ public struct World {
         case keysEndEarly = "keys-end-early"
         /// A shard that has moved goes by its new group's time.
         case forgetsTimeShift = "time-shift-forgotten"
+        /// A shard is frozen, and then copied.
+        case freezesFirst = "freeze-before-copy"
 
         /// Those that are put into Raft.
         var inRaft: RaftCore.Plant? { self == .goesBackForOldTries ? .goesBackForOldTries : nil }
@@ -133,6 +135,7 @@ public struct World {
             case .adoptsTwice: .adoptsTwice
             case .abandonsFrozen: .abandonsFrozen
             case .skipsHashes: .skipsHashes
+            case .freezesFirst: .freezesFirst
             case .earlierRoundsCount: .countsEarlierRounds
             case .collectsUncompared: .collectsUncompared
             default: nil
@@ -140,7 +143,13 @@ public struct World {
         }
 
         /// What it is found in, if not in any run.
-        var scenario: Scenario? { self == .ownCommandsWait ? .hotShard : nil }
+        var scenario: Scenario? {
+            switch self {
+            case .ownCommandsWait: .hotShard
+            case .freezesFirst: .longCopy
+            default: nil
+            }
+        }
 
         var inController: ControllerMachine.Plant? {
             switch self {
@@ -156,6 +165,8 @@ public struct World {
     public enum Scenario: String, CaseIterable, Sendable, Codable {
         /// Everybody writes into one shard as fast as it goes, which is moved to and fro.
         case hotShard = "hot-shard"
+        /// A shard of any size goes to and fro a few rows at a time, and is frozen for no longer than an empty one.
+        case longCopy = "long-copy"
     }
 
     public struct Options: Sendable, Codable {
@@ -325,6 +336,7 @@ public struct World {
     var model: ClusterModel
     /// What a source has frozen for a move: its hashes, and its keys with their values.
     var frozen: [ShardEpoch: ShardHashes] = [:]
+    var frozenAt: [ShardEpoch: UInt64] = [:]
     var frozenValues: [ShardEpoch: [[UInt8]: [UInt8]]] = [:]
     /// The members of a target, by their index, when it activated a shard.
     var activatedBy: [ShardEpoch: LogIndex] = [:]
@@ -408,7 +420,7 @@ public struct World {
         if options.scenario == .hotShard {
             network.diskDelayMax = pick([4, 20, 60])
             note(nil, "disks take up to \(network.diskDelayMax) ms")
-        } else {
+        } else if options.scenario == nil {
             queue.schedule(.fault, at: 1_500)
         }
         queue.schedule(.operator, at: 1_000)

@@ -125,6 +125,9 @@ public nonisolated enum Flotilla_V1_ErrorCode: SwiftProtobuf.Enum, Swift.CaseIte
 
   /// The transaction was executed before, and what it answered was too long to be kept for a retry.
   case answerForgotten // = 13
+
+  /// Between nodes: files have come whole, and what they hold isn't what their manifest says.
+  case copyDiffers // = 14
   case UNRECOGNIZED(Int)
 
   public init() {
@@ -147,6 +150,7 @@ public nonisolated enum Flotilla_V1_ErrorCode: SwiftProtobuf.Enum, Swift.CaseIte
     case 11: self = .failedPrecondition
     case 12: self = .internal
     case 13: self = .answerForgotten
+    case 14: self = .copyDiffers
     default: self = .UNRECOGNIZED(rawValue)
     }
   }
@@ -167,6 +171,7 @@ public nonisolated enum Flotilla_V1_ErrorCode: SwiftProtobuf.Enum, Swift.CaseIte
     case .failedPrecondition: return 11
     case .internal: return 12
     case .answerForgotten: return 13
+    case .copyDiffers: return 14
     case .UNRECOGNIZED(let i): return i
     }
   }
@@ -187,6 +192,7 @@ public nonisolated enum Flotilla_V1_ErrorCode: SwiftProtobuf.Enum, Swift.CaseIte
     .failedPrecondition,
     .internal,
     .answerForgotten,
+    .copyDiffers,
   ]
 
 }
@@ -699,6 +705,14 @@ public nonisolated struct Flotilla_V1_KeyStep: Sendable {
     set {action = .check(newValue)}
   }
 
+  public var deleteRange: Flotilla_V1_DeleteRange {
+    get {
+      if case .deleteRange(let v)? = action {return v}
+      return Flotilla_V1_DeleteRange()
+    }
+    set {action = .deleteRange(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Action: Equatable, Sendable {
@@ -722,8 +736,27 @@ public nonisolated struct Flotilla_V1_KeyStep: Sendable {
     /// The same, which go; the answer is a number, and 0 if there are none left.
     case deleteAll(Flotilla_V1_DeleteKeys)
     case check(Flotilla_V1_CheckKey)
+    case deleteRange(Flotilla_V1_DeleteRange)
 
   }
+
+  public init() {}
+}
+
+/// As DeleteKeys, of those with from <= key < to.
+public nonisolated struct Flotilla_V1_DeleteRange: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var from: Data = Data()
+
+  /// Empty: no end.
+  public var to: Data = Data()
+
+  public var limit: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 }
@@ -1363,7 +1396,7 @@ nonisolated extension Flotilla_V1_KeyObstacle: SwiftProtobuf._ProtoNameProviding
 }
 
 nonisolated extension Flotilla_V1_ErrorCode: SwiftProtobuf._ProtoNameProviding {
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ERROR_CODE_UNSPECIFIED\0\u{1}ERROR_CODE_INVALID_ARGUMENT\0\u{1}ERROR_CODE_NOT_LEADER\0\u{1}ERROR_CODE_NO_LEADER\0\u{1}ERROR_CODE_WRONG_GROUP\0\u{1}ERROR_CODE_BUSY\0\u{1}ERROR_CODE_SESSION_EXPIRED\0\u{1}ERROR_CODE_OUTCOME_UNKNOWN\0\u{1}ERROR_CODE_NO_SPACE\0\u{1}ERROR_CODE_UNAVAILABLE\0\u{1}ERROR_CODE_NOT_FOUND\0\u{1}ERROR_CODE_FAILED_PRECONDITION\0\u{1}ERROR_CODE_INTERNAL\0\u{1}ERROR_CODE_ANSWER_FORGOTTEN\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ERROR_CODE_UNSPECIFIED\0\u{1}ERROR_CODE_INVALID_ARGUMENT\0\u{1}ERROR_CODE_NOT_LEADER\0\u{1}ERROR_CODE_NO_LEADER\0\u{1}ERROR_CODE_WRONG_GROUP\0\u{1}ERROR_CODE_BUSY\0\u{1}ERROR_CODE_SESSION_EXPIRED\0\u{1}ERROR_CODE_OUTCOME_UNKNOWN\0\u{1}ERROR_CODE_NO_SPACE\0\u{1}ERROR_CODE_UNAVAILABLE\0\u{1}ERROR_CODE_NOT_FOUND\0\u{1}ERROR_CODE_FAILED_PRECONDITION\0\u{1}ERROR_CODE_INTERNAL\0\u{1}ERROR_CODE_ANSWER_FORGOTTEN\0\u{1}ERROR_CODE_COPY_DIFFERS\0")
 }
 
 nonisolated extension Flotilla_V1_SessionRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
@@ -2103,7 +2136,7 @@ nonisolated extension Flotilla_V1_KeyRecord: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".KeyStep"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}read\0\u{1}set\0\u{1}delete\0\u{1}append\0\u{1}overwrite\0\u{1}add\0\u{1}limit\0\u{1}rename\0\u{1}copy\0\u{3}add_decimal\0\u{1}list\0\u{3}delete_all\0\u{1}check\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}read\0\u{1}set\0\u{1}delete\0\u{1}append\0\u{1}overwrite\0\u{1}add\0\u{1}limit\0\u{1}rename\0\u{1}copy\0\u{3}add_decimal\0\u{1}list\0\u{3}delete_all\0\u{1}check\0\u{3}delete_range\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2266,6 +2299,19 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
           self.action = .check(v)
         }
       }()
+      case 15: try {
+        var v: Flotilla_V1_DeleteRange?
+        var hadOneofValue = false
+        if let current = self.action {
+          hadOneofValue = true
+          if case .deleteRange(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.action = .deleteRange(v)
+        }
+      }()
       default: break
       }
     }
@@ -2332,6 +2378,10 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
       guard case .check(let v)? = self.action else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
     }()
+    case .deleteRange?: try {
+      guard case .deleteRange(let v)? = self.action else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
+    }()
     case nil: break
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -2340,6 +2390,46 @@ nonisolated extension Flotilla_V1_KeyStep: SwiftProtobuf.Message, SwiftProtobuf.
   public static func ==(lhs: Flotilla_V1_KeyStep, rhs: Flotilla_V1_KeyStep) -> Bool {
     if lhs.key != rhs.key {return false}
     if lhs.action != rhs.action {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_DeleteRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".DeleteRange"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}from\0\u{1}to\0\u{1}limit\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.from) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.to) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.from.isEmpty {
+      try visitor.visitSingularBytesField(value: self.from, fieldNumber: 1)
+    }
+    if !self.to.isEmpty {
+      try visitor.visitSingularBytesField(value: self.to, fieldNumber: 2)
+    }
+    if self.limit != 0 {
+      try visitor.visitSingularUInt32Field(value: self.limit, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_DeleteRange, rhs: Flotilla_V1_DeleteRange) -> Bool {
+    if lhs.from != rhs.from {return false}
+    if lhs.to != rhs.to {return false}
+    if lhs.limit != rhs.limit {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

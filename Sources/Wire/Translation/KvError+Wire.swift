@@ -20,6 +20,7 @@ extension KvError {
             case .notFound: .notFound
             case .failedPrecondition: .failedPrecondition
             case .internal: .internal
+            case .copyDiffers: .copyDiffers
             case .unspecified, .UNRECOGNIZED: .unknown
             }
         self.init(
@@ -45,6 +46,7 @@ extension KvError {
             case .notFound: .notFound
             case .failedPrecondition: .failedPrecondition
             case .internal: .internal
+            case .copyDiffers: .copyDiffers
             case .answerForgotten: .answerForgotten
             case .unknown: .unspecified
             }
@@ -72,6 +74,7 @@ extension KvError {
             case .outcomeUnknown: .aborted
             case .answerForgotten: .alreadyExists
             case .notFound: .notFound
+            case .copyDiffers: .dataLoss
             case .internal, .unknown: .internalError
             }
         var details: [ErrorDetails] = []

@@ -22,7 +22,8 @@ extension NodeStatus {
         (startedAt, httpAddress, respAddress) = (wire.startedMs, wire.httpAddress, wire.respAddress)
         if wire.hasRedis {
             redis = Redis(
-                connections: wire.redis.connections, commands: wire.redis.commands, redirects: wire.redis.redirects, slow: wire.redis.slow,
+                connections: wire.redis.connections, commands: wire.redis.commands, redirects: wire.redis.redirects,
+                slow: wire.redis.slow,
                 latencies: Dictionary(
                     wire.redis.commandsByName.map { ($0.name, DurationHistogram($0.latency)) },
                     uniquingKeysWith: { first, _ in first }))
@@ -79,7 +80,7 @@ extension NodeStatus {
         if let redis {
             (wire.redis.connections, wire.redis.commands) = (redis.connections, redis.commands)
             wire.redis.redirects = redis.redirects
- wire.redis.slow = redis.slow
+            wire.redis.slow = redis.slow
             wire.redis.commandsByName = redis.latencies.sorted { $0.key < $1.key }.map { name, latency in
                 var row = Flotilla_V1_RedisCommandMetrics()
                 (row.name, row.latency) = (name, latency.wire)

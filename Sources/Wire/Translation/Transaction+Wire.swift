@@ -66,6 +66,8 @@ extension KeyAction {
         case .addDecimal(let number): self = .addDecimal(number.array)
         case .list(let list): self = .list(from: list.from.array, limit: Int(list.limit))
         case .deleteAll(let delete): self = .deleteAll(limit: Int(delete.limit))
+        case .deleteRange(let range):
+            self = .deleteRange(from: range.from.array, to: range.to.array, limit: Int(range.limit))
         case .check(let check):
             guard let condition = KeyCondition(check.if) else { return nil }
             self = .check(condition, orSkip: Int(check.orSkip))
@@ -118,6 +120,10 @@ extension KeyAction {
             var delete = Flotilla_V1_DeleteKeys()
             delete.limit = UInt32(clamping: limit)
             return .deleteAll(delete)
+        case .deleteRange(let start, let end, let limit):
+            var range = Flotilla_V1_DeleteRange()
+            (range.from, range.to, range.limit) = (Data(start), Data(end), UInt32(clamping: limit))
+            return .deleteRange(range)
         case .check(let condition, let count):
             var check = Flotilla_V1_CheckKey()
             if let condition = condition.wire { check.if = condition }

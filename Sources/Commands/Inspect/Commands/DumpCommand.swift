@@ -12,7 +12,7 @@ public struct DumpCommand: ReadingCommand {
         commandName: "dump", abstract: "Write all records in a form that other programs read.",
         discussion: """
             json: an object on each line. csv: key, value and shard, with bytes that are not printable ASCII as \\xNN. \
-            resp: a SET command for each record, for `redis-cli --pipe`.
+            resp: a SET command for each record, for `redis-cli --pipe`. When a key ends is told by json and resp, not by csv.
             """)
 
     @OptionGroup var place: PathArgument

@@ -49,7 +49,14 @@ struct ControllerVerb: AsyncParsableCommand {
 
         func run() async throws {
             let (request, force) = (try joining(), force)
-            try await change { (client) throws(ClientError) in try await client.join(request, force: force) }
+            var known: [GroupID] = []
+            try await change { (client) throws(ClientError) in
+                let groups = try await client.query().map.groups
+                known = request.keys.filter { groups[$0]?.isLeaving == false }.sorted()
+                return try await client.join(request, force: force)
+            } told: { _ in
+                known.map { "group \($0) has joined already" }.joined(separator: "; ")
+            }
         }
     }
 

@@ -52,6 +52,26 @@ struct ShardOutput: Encodable {
     }
 }
 
+/// A shard that comes to a node: how much of its copy is there, and, at the leader, how far the move is.
+struct ArrivalOutput: Encodable {
+    var shardId: ShardID
+    var from: GroupID?
+    var step: String?
+    var sinceMs: UInt64?
+    var behindBytes: UInt64?
+    var copiedBytes: UInt64?
+    var totalBytes: UInt64?
+
+    init(_ shard: ShardID, _ status: NodeStatus) {
+        let (arrival, transfer) = (
+            status.arrivals.first { $0.shard == shard }, status.transfers.first { $0.shard == shard }
+        )
+        (shardId, from, step) = (shard, arrival?.from, arrival?.step.rawValue)
+        (sinceMs, behindBytes) = (arrival?.sinceMs, arrival?.behindBytes)
+        (copiedBytes, totalBytes) = (transfer?.copiedBytes, transfer?.totalBytes)
+    }
+}
+
 struct NodeOutput: Encodable {
     var id: UInt64
     var groupId: GroupID
@@ -74,6 +94,7 @@ struct NodeOutput: Encodable {
     /// The time by which sessions and holds end, in Unix milliseconds.
     var logTimeMs: UInt64?
     var shards: [ShardOutput]?
+    var arriving: [ArrivalOutput]?
 
     init(_ node: AskedNode) {
         address = node.address
@@ -103,6 +124,9 @@ struct NodeOutput: Encodable {
         condition = status.condition.isEmpty ? Self.clock(status) : status.condition
         logTimeMs = status.logTimeMs == 0 ? nil : status.logTimeMs
         shards = status.shards.map { ShardOutput($0, of: status.gid) }
+        arriving = Set(status.arrivals.map(\.shard) + status.transfers.map(\.shard)).sorted().map {
+            ArrivalOutput($0, status)
+        }
     }
 }
 

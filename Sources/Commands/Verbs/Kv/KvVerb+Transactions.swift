@@ -14,6 +14,7 @@ extension KvVerb {
                   get KEY | put KEY VALUE | append KEY VALUE | delete KEY | add KEY NUMBER
                   rename KEY OTHER | copy KEY OTHER
                   list PREFIX | delete-all PREFIX    the first keys that begin so, which needs a whole {tag}
+                  delete-range FIRST END    the first keys from one to below the other, which begin with the same {tag}
                   put-for DURATION KEY VALUE | keep-for DURATION KEY | keep KEY    keys that end, as after 90s or 1h30m
                 Nobody sees what is between two steps. All keys must be of one slot: a {tag} in them keeps keys together. \
                 Each step has a result, in their order. Empty lines and those that begin with # say nothing.

@@ -15,7 +15,7 @@ package struct TransactionText {
     private static let forms = """
         conditions are if KEY VALUE, if-absent KEY, if-present KEY, if-version KEY VERSION; steps are get KEY, put KEY VALUE, \
         put-for DURATION KEY VALUE, append KEY VALUE, add KEY NUMBER, delete KEY, rename KEY OTHER, copy KEY OTHER, \
-        keep-for DURATION KEY, keep KEY, list PREFIX, delete-all PREFIX
+        keep-for DURATION KEY, keep KEY, list PREFIX, delete-all PREFIX, delete-range FIRST END
         """
     /// Of a line in a sentence.
     private static let shownMax = 60
@@ -56,7 +56,10 @@ package struct TransactionText {
 
     /// The prefix of a list that a step seems to empty.
     private static func listed(before step: KeyStep, in transaction: KvTransaction) -> String? {
-        guard case .deleteAll = step.action else { return nil }
+        switch step.action {
+        case .deleteAll, .deleteRange: break
+        default: return nil
+        }
         let list = transaction.steps.first { earlier in
             guard case .list = earlier.action else { return false }
             return earlier.key.starts(with: step.key) || step.key.starts(with: earlier.key)
@@ -98,6 +101,12 @@ package struct TransactionText {
             }
         case "list": return one(.list(from: [], limit: Limits.transactionKeysMax))
         case "delete-all": return one(.deleteAll(limit: Limits.transactionKeysMax))
+        case "delete-range":
+            return words(2).map { ends in
+                let shared = Array(zip(ends[0], ends[1]).prefix { $0 == $1 }.map(\.0))
+                return .step(
+                    KeyStep(shared, .deleteRange(from: ends[0], to: ends[1], limit: Limits.transactionKeysMax)))
+            }
         case "get": return one(.read)
         case "put": return two { .set(value: $0) }
         case "put-for":

@@ -12,7 +12,7 @@ internal import Telemetry
 ///
 /// A client may rely on its commands being carried out one after the other. Writes that follow each other take their order
 /// from the log, and reads don't disturb each other: these are on their way together. Where one kind follows the other, it
-/// waits.
+/// waits. What has to be tried again may be overtaken; docs/redis.md says by what.
 final class RedisConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -23,6 +23,9 @@ final class RedisConnection: ChannelInboundHandler {
     private static let answerBytesMax = 16 << 20
     /// Commands that other nodes carry out at once: nobody knows how long their answers will be.
     private static let askedMax = 16
+    /// So many `GET`s in a row are read as one. What comes behind them waits, which for a few isn't worth it.
+    private static let getsTogether = 4...256
+    private static let get = Array("GET".utf8)
     /// A thousand shorter answers are next to nothing.
     private static let countedBytesMin = 4 << 10
     /// An argument of more is only taken in while there is room for it.
@@ -37,50 +40,7 @@ final class RedisConnection: ChannelInboundHandler {
         if holder >> 62 == 1 { clients.close(Int64(holder & ~holders)) }
     }
 
-    /// A class: it is changed in its place, and much to copy.
-    private final class Owed {
-        let reading: Conversation.Reading?
-        /// One of the command's keys.
-        let key: [UInt8]
-        let isMuted: Bool
-        var answer: RESPValue?
-        var watched: KvTransaction?
-        /// What another node may be asked, if this one can't.
-        var asked: KvTransaction?
-        var stamp: SessionStamp?
-        /// Of the protocol, as the command came.
-        var version = 2
-        /// What `load` has of the answer.
-        var bytes = 0
-        /// What `RedisConnection.saidBytes` has of it.
-        var saidBytes = 0
-        /// With its name, and when it was begun.
-        var command: (name: String, words: Words, start: UInt64)?
-
-        init(reading: Conversation.Reading? = nil, key: [UInt8] = [], isMuted: Bool) {
-            (self.reading, self.key, self.isMuted) = (reading, key, isMuted)
-        }
-    }
-
-    /// Of a command, for the case that it takes long.
-    private enum Words {
-        case few([[UInt8]])
-        case shortened([RESPValue])
-
-        /// Long ones would be held beside what was made of them.
-        init(_ words: [[UInt8]]) {
-            let isSmall = words.count <= 8 && words.allSatisfy { $0.count <= 512 }
-            self = isSmall ? .few(words) : .shortened(SlowLog.shorten(words))
-        }
-
-        var shortened: [RESPValue] {
-            switch self {
-            case .few(let words): SlowLog.shorten(words)
-            case .shortened(let words): words
-            }
-        }
-    }
-
+    private typealias Owed = OwedAnswer
     private enum Kind { case reads, writes, alone }
 
     enum Finish: Sendable {
@@ -89,11 +49,15 @@ final class RedisConnection: ChannelInboundHandler {
         ///   - counted: bytes of it that `load` has already.
         ///   - isLast: the connection ends behind it.
         case answer(RESPValue, counted: Int = 0, isLast: Bool = false)
+        /// The answers to the first so many of `gets`.
+        case values(RESPValue, count: Int)
 
         /// Of what was read; nobody counts little.
         var bytes: Int {
             switch self {
             case .answer(_, let counted, _): return counted
+            case .values(let answers, _):
+                return answers.payloadBytes < RedisConnection.countedBytesMin ? 0 : answers.payloadBytes
             case .outcome(.failure): return 0
             case .outcome(.success(let outcome)):
                 let bytes = outcome.answers.reduce(0) { $0 + $1.payloadBytes }
@@ -127,6 +91,12 @@ final class RedisConnection: ChannelInboundHandler {
     private var next: (turn: Conversation.Turn, isMuted: Bool)?
     /// What `next` was understood from.
     private var words: [[UInt8]] = []
+    /// Keys of `GET`s that are read as one. Those that are left afterwards come before what the decoder has.
+    private var gets: ArraySlice<[UInt8]> = []
+    /// Writes that were refused here, by their numbers: other nodes are asked, one after the other.
+    private var refused: [Int: KvError] = [:]
+    /// Nobody knows whether an earlier write is still on its way.
+    private var hasLostTrack = false
     private var heardAt: UInt64 = 0
     /// The last write had to wait for its turn: others would overtake it.
     private var isHeldUp = false
@@ -185,7 +155,7 @@ final class RedisConnection: ChannelInboundHandler {
         // What it has queued goes.
         (isOpen, conversation) = (false, Conversation(id: id, password: desk.password))
         arrivals = nil
-        (owed, next, decoder) = ([], nil, CommandDecoder())
+        (owed, next, decoder, gets, refused) = ([], nil, CommandDecoder(), [], [:])
         hold(0)
         stallTimer?.cancel()
         context.fireChannelInactive()
@@ -200,7 +170,7 @@ final class RedisConnection: ChannelInboundHandler {
         let arrived = unwrapInboundIn(data)
         progress.receivedBytes += arrived.readableBytes
         arrived.withUnsafeReadableBytes { decoder.receive($0) }
-        if decoder.heldBytes > Self.freeBytes, desk.memory.refuses(holder) {
+        if heldBytes > Self.freeBytes, desk.memory.refuses(holder) {
             add(.error("OOM too much is held for clients; try again later"))
             isEnding = true
         }
@@ -239,8 +209,10 @@ final class RedisConnection: ChannelInboundHandler {
             isInUse = !owed.isEmpty
             if isInUse { gate.begin(number) } else { gate.end(number) }
         }
-        read(isEnding || hasRoom(context) && next == nil, context)
-        holdWhatThereIs()
+        // Nothing is understood behind a command that goes alone, however much comes.
+        let isBackedUp = next != nil || running > 0 && kind == .alone && decoder.heldBytes > Self.freeBytes
+        read(isEnding || hasRoom(context) && !isBackedUp, context)
+        hold(heldBytes)
         if holdsMuch { watch(context) }
     }
 
@@ -276,7 +248,6 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// Takes commands as they have come. True: there may be more, and there was no room for their answers.
     private func take(_ context: ChannelHandlerContext) -> Bool {
-        guard next != nil || decoder.heldBytes > 0 || hasHeardAll else { return false }
         // What has come together goes to the group together.
         var submission = GroupFront.Submission()
         submission.isReading = { [arrivals] in arrivals?.gather($0) }
@@ -285,6 +256,7 @@ final class RedisConnection: ChannelInboundHandler {
         defer { if hasHeard { desk.meters.clients.heard(conversation) } }
         while !isEnding, isOpen {
             guard hasRoom(context) else { return true }
+            if startGets(&submission) { hasHeard = true }
             guard let (turn, isMuted) = next.take() ?? hear(at: submission.start) else { return false }
             hasHeard = true
             guard start(turn, isMuted, context, &submission) else {
@@ -296,12 +268,32 @@ final class RedisConnection: ChannelInboundHandler {
         return false
     }
 
+    /// A pipeline of `GET`s is read as one request. False: none comes next, or it has to go the way of all commands.
+    private func startGets(_ submission: inout GroupFront.Submission) -> Bool {
+        guard running == 0, next == nil, gets.isEmpty, conversation.takesGetsPlainly, desk.proxy == nil else {
+            return false
+        }
+        let keys = decoder.nextGets(Self.getsTogether)
+        guard !keys.isEmpty else { return false }
+        conversation.noteGets()
+        (gets, words, heardAt) = (keys[...], [Self.get, keys[0]], submission.start)
+        let (number, version) = (begin(.alone, Owed(isMuted: false)), conversation.version)
+        desk.front.readValues(of: keys, isFull: isFull, in: &submission) { [arrivals, load] values in
+            let finish = Finish.values(.values(values, version: version), count: values.count)
+            load.add(finish.bytes)
+            arrivals?.add(number, finish)
+        }
+        return true
+    }
+
     /// The next command, if there is one and it may be understood now.
     private func hear(at now: UInt64) -> (turn: Conversation.Turn, isMuted: Bool)? {
         // What a connection watches must be known before its next command is understood.
         guard running == 0 || kind != .alone else { return nil }
         do throws(ProtocolError) {
-            guard let words = try decoder.next(isKnown: conversation.isKnown) else {
+            var words = gets.popFirst().map { [Self.get, $0] }
+            if words == nil { (gets, words) = ([], try decoder.next(isKnown: conversation.isKnown)) }
+            guard let words else {
                 isEnding = hasHeardAll
                 return nil
             }
@@ -322,7 +314,11 @@ final class RedisConnection: ChannelInboundHandler {
         try? context.channel.syncOptions?.setOption(.autoRead, value: reads)
     }
 
-    private func holdWhatThereIs() { hold(decoder.heldBytes + conversation.heldBytes) }
+    /// Of what has come and isn't on its way yet.
+    private var heldBytes: Int {
+        let parked = next.map { max($0.turn.payloadBytes, words.reduce(0) { $0 + $1.count }) } ?? 0
+        return gets.reduce(decoder.heldBytes + conversation.heldBytes + parked) { $0 + $1.count }
+    }
 
     /// What the process counts for this client.
     private func hold(_ bytes: Int) {
@@ -356,15 +352,20 @@ final class RedisConnection: ChannelInboundHandler {
             var kind = transaction.isRead ? Kind.reads : isElsewhere ? .alone : .writes
             if !reading.questions.isEmpty { kind = .alone }
             guard mayStart(kind), !isElsewhere || running < Self.askedMax else { return false }
+            // Large writes would fill with themselves the room that they need to be passed on.
+            if desk.proxy != nil, running > 0, load.isHalfFull { return false }
             stamp?.origin = origin.rawValue
             let one = Owed(reading: reading, key: transaction.steps[0].key, isMuted: isMuted)
             if desk.proxy != nil, !isElsewhere { (one.asked, one.stamp) = (transaction, stamp) }
+            keep(turn, for: one)
             let tell = teller(begin(kind, one))
             if isElsewhere { return ask(transaction, stamp, tell) }
             isHeldUp = !desk.front.transact(transaction, stamp, isFull: isFull, in: &submission, done: tell)
         case .scatter(let parts, let reading):
             guard mayStart(.alone) else { return false }
-            desk.proxy?.carryOut(parts, isFull: isFull, done: teller(begin(.alone, Owed(reading: reading, isMuted: isMuted))))
+            let one = Owed(reading: reading, isMuted: isMuted)
+            keep(turn, for: one)
+            desk.proxy?.carryOut(parts, isFull: isFull, done: teller(begin(.alone, one)))
         case .complete(let reading):
             guard mayStart(.alone) else { return false }
             teller(begin(.alone, Owed(reading: reading, isMuted: isMuted)))(.success(KvOutcome([], time: 0)))
@@ -387,7 +388,9 @@ final class RedisConnection: ChannelInboundHandler {
             if let answer = desk.answerAtOnce(question, to: id) {
                 add(answer, isMuted: isMuted)
             } else {
-                findOut(begin(.alone, Owed(isMuted: isMuted))) { [desk, id] in await desk.answer(question, to: id, counts: $0) }
+                findOut(begin(.alone, Owed(isMuted: isMuted))) { [desk, id] in
+                    await desk.answer(question, to: id, counts: $0)
+                }
             }
         }
         return true
@@ -395,7 +398,8 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// What takes many reads, or questions to other nodes, is found out beside the loop.
     private func findOut(
-        _ number: Int, _ body: @escaping @Sendable (_ counts: @escaping (Int) -> Bool) async -> (RESPValue, isLast: Bool)
+        _ number: Int,
+        _ body: @escaping @Sendable (_ counts: @escaping (Int) -> Bool) async -> (RESPValue, isLast: Bool)
     ) {
         Task { [arrivals, load] in
             let counted = Atomic<Int>(0)
@@ -419,12 +423,19 @@ final class RedisConnection: ChannelInboundHandler {
         return true
     }
 
+    /// What other nodes may be asked is kept here until it is answered, which may take seconds.
+    private func keep(_ turn: Conversation.Turn, for one: Owed) {
+        guard desk.proxy != nil, case let bytes = turn.payloadBytes, bytes >= Self.countedBytesMin else { return }
+        one.bytes += bytes
+        load.add(bytes)
+    }
+
     /// - Returns: the command's number.
     private func begin(_ kind: Kind, _ one: Owed) -> Int {
         let number = first + owed.count
         owed.append(one)
         one.version = conversation.version
-        one.command = (conversation.lastCommand, Words(words), heardAt)
+        one.command = (conversation.lastCommand, Owed.Words(words), heardAt)
         running += 1
         self.kind = kind
         return number
@@ -459,48 +470,74 @@ final class RedisConnection: ChannelInboundHandler {
         for arrival in arrivals?.take() ?? [] where owed.indices.contains(arrival.number - first) {
             finished(arrival.number, arrival.finish, at: now)
         }
+        passOnRefused(at: now)
         if isOpen { work(context) }
+    }
+
+    /// Once nothing else is on its way: nothing keeps writes to other nodes in their order.
+    private func passOnRefused(at now: UInt64) {
+        while running == refused.count, let (number, error) = refused.min(by: { $0.key < $1.key }) {
+            refused[number] = nil
+            let one = owed[number - first]
+            let slot = Slot.of(one.key)
+            let isOvertaken = owed[(number - first)...].contains { $0.isCarriedOut && Slot.of($0.key) == slot }
+            if let asked = one.asked.take(), !isOvertaken, !hasLostTrack {
+                _ = ask(asked, one.stamp, teller(number))
+            } else {
+                finished(number, .outcome(.failure(error)), at: now)
+            }
+        }
     }
 
     private func finished(_ number: Int, _ finish: Finish, at now: UInt64) {
         let one = owed[number - first]
         one.bytes += finish.bytes
         let answer: RESPValue
+        var commands = 1
         switch finish {
+        case .values(let found, let count):
+            (answer, commands) = (found, count)
+            gets.removeFirst(count)
+            desk.meters.commands.add(UInt64(count))
         case .answer(let found, _, let isLast):
             answer = found
             if isLast { isEnding = true }
         case .outcome(.success(let outcome)):
+            one.isCarriedOut = true
             if let watched = one.watched {
                 answer = conversation.watches(watched, outcome)
             } else {
                 answer = one.reading?(outcome) ?? .ok
             }
             if case .array(let answers) = answer, let questions = one.reading?.questions, !questions.isEmpty {
-                return findOut(number) { [desk, id] in (await desk.complete(answers, questions, for: id, counts: $0), false) }
+                return findOut(number) { [desk, id] in
+                    (await desk.complete(answers, questions, for: id, counts: $0), false)
+                }
             }
         case .outcome(.failure(let error)):
             if let asked = one.asked, error.code.leavesItToOthers {
-                one.asked = nil
-                // Others that were sent after it may have been carried out: it must not come after them.
-                if kind == .reads || number == first + owed.count - 1 {
-                    isHeldUp = true
+                isHeldUp = true
+                if kind == .reads {
+                    one.asked = nil
                     _ = ask(asked, one.stamp, teller(number))
-                    return
+                } else {
+                    refused[number] = error
                 }
+                return
             }
-            if error.code == .outcomeUnknown { isEnding = true }
+            if error.code == .outcomeUnknown { (isEnding, hasLostTrack) = (true, true) }
             let slot = Slot.of(one.key)
             guard let refusal = desk.refusal(error, slot: slot) else { return find(error, slot, number) }
             answer = refusal
         }
-        if let command = one.command {
-            desk.meters.answered(command.name, from: command.start, to: now, of: id) { command.words.shortened }
+        if let command = one.command, commands > 0 {
+            desk.meters.answered(command.name, times: commands, from: command.start, to: now, of: id) {
+                command.words.shortened
+            }
             one.command = nil
         }
         if answer.isRedirection { desk.meters.redirects.add() }
-        let bytes = answer.payloadBytes
-        answerBytes = max(bytes, answerBytes * 3 / 4)
+        answerBytes = max(answer.payloadBytes / max(commands, 1), answerBytes * 3 / 4)
         running -= 1
         if running == 0 { isHeldUp = false }
         one.answer = answer

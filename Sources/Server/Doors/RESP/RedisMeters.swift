@@ -28,12 +28,14 @@ final class RedisMeters: Sendable {
     ///   - start: when it was begun, of `HostClock.nanoseconds`.
     ///   - now: when it was answered.
     ///   - words: the command with its arguments, as `SlowLog` keeps them.
-    func answered(_ name: String, from start: UInt64, to now: UInt64, of client: Int64, _ words: () -> [RESPValue]) {
+    func answered(
+        _ name: String, times: Int = 1, from start: UInt64, to now: UInt64, of client: Int64, _ words: () -> [RESPValue]
+    ) {
         let time = now - min(now, start)
         let isNoted = state.withLock { state in
-            state.commands[name, default: DurationHistogram()].record(time)
+            state.commands[name, default: DurationHistogram()].record(time, times: times)
             guard time / 1_000 >= SlowLog.microsecondsMin else { return false }
-            state.slowCount += 1
+            state.slowCount += UInt64(times)
             guard now >= state.slowAt + Self.slowGap else { return false }
             state.slowAt = now
             return true
@@ -52,11 +54,5 @@ final class RedisMeters: Sendable {
         NodeStatus.Redis(
             connections: UInt64(clients.count), commands: commands.value, redirects: redirects.value,
             slow: state.withLock { $0.slowCount }, latencies: state.withLock { $0.commands })
-    }
-
-    var usage: RedisUsage {
-        RedisUsage(
-            connections: clients.count, redirects: redirects.value, slow: state.withLock { $0.slowCount },
-            commands: state.withLock { $0.commands }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 }
