@@ -12,7 +12,14 @@ final class WrittenRows {
         func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
     }
 
-    private var listed: [(family: FamilyID, key: [UInt8], value: [UInt8]?)] = []
+    /// A tuple would be taken apart by its description at run time.
+    private struct Row {
+        var family: FamilyID
+        var key: [UInt8]
+        var value: [UInt8]?
+    }
+
+    private var listed: [Row] = []
     private var families: [FamilyID: [Key: [UInt8]?]] = [:]
 
     func copy() -> WrittenRows {
@@ -23,7 +30,9 @@ final class WrittenRows {
 
     func reserve(_ count: Int) { listed.reserveCapacity(count) }
 
-    func set(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?) { listed.append((family, key, value)) }
+    func set(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?) {
+        listed.append(Row(family: family, key: key, value: value))
+    }
 
     func forget(_ family: FamilyID) {
         sortIn()

@@ -129,6 +129,9 @@ extension GroupMachine {
         }
     }
 
+    /// Made once: every replica would make it for every `SET`.
+    private static let replaced = [KeyAnswer.done(true)]
+
     /// Takes the steps of a transaction that has no flaw.
     mutating func take(
         _ transaction: KvTransaction, of shard: ShardID, in family: FamilyID, at index: LogIndex,
@@ -140,7 +143,7 @@ extension GroupMachine {
             try setRow(
                 shard, family, ShardRows.userKey(key), ShardRows.record(value, version: version), at: index,
                 in: &context)
-            return .success(.transacted(KvOutcome([.done(true)], time: now)))
+            return .success(.transacted(KvOutcome(Self.replaced, time: now)))
         }
         var transaction = transaction
         if plant == .ignoresGuards { transaction.guards = [] }

@@ -644,6 +644,7 @@ def a_transaction_is_one_step_and_happens_once(engine):
         require(code in (1, 64) and "may not have shown" in err, f"what isn't shown is deleted: {code} {out} {err}")
         code, out, err = txn("put {b}1 x\nput {b}2 y\nadd {b}3 0.5\nadd {b}3 .25\nlist {b}\n")
         require((code, out) == (0, "OK\nOK\n0.5\n0.75\n{b}1 x\n{b}2 y\n{b}3 0.75\n"), f"{code} {out!r} {err}")
+        require(txn("delete-range {b}1 {b}3 \n")[0] == 64, "a space behind a range's end is taken")
         code, out, err = txn("delete-range {b}2 {b}3\ndelete-all {b}\nlist {b}\n")
         require((code, out) == (0, "1\n2\n\n"), f"{code} {out!r} {err}")
 

@@ -533,7 +533,9 @@ import Testing
         try bench.answer(.decision(nil)) { $0 == .decision(shard) }
         try bench.answer(.done) { $0 == .command(.expect(shard)) }
         try bench.answer(.prepared(PreparedShard(through: 5, bytes: 0), by: "a2"), where: isPrepare)
-        for code in [.copyDiffers, code] { try bench.answer(.failed(.init("no", code: code)), where: isStage) }
+        for code in [.unavailable, .copyDiffers, code] {
+            try bench.answer(.failed(.init("no", code: code)), where: isStage)
+        }
         #expect(bench.count { $0 == .command(.reject(shard)) } == (code == .copyDiffers ? 1 : 0))
         #expect(bench.notes.contains { $0.contains("the move is aborted") } == (code == .copyDiffers))
     }

@@ -108,6 +108,8 @@
             rocksdb_options_set_arena_block_size(options, arenaBlockBytes)
             _ = flotilla_use_tree_memtable(options)
             rocksdb_options_set_max_total_wal_size(options, logBytesMax)
+            // Families share their memory and their log, so what they flush is small beside what it is merged with.
+            rocksdb_options_set_level0_file_num_compaction_trigger(options, 8)
             rocksdb_options_set_max_open_files(options, openFilesMax)
             rocksdb_options_set_max_background_jobs(options, 2)
             rocksdb_options_set_keep_log_file_num(options, 2)

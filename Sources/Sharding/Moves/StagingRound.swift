@@ -83,6 +83,9 @@ struct StagingRound: Sendable {
         guard let end else {
             if let patienceEnd, now >= patienceEnd { return .tooFew }
             let hoped = membership.members.count { $0.standing == .voter && waiting.contains($0.id) }
+            // Whether another try is of any use hangs on those who haven't answered.
+            let mayBeRuledOut = damagedVoters > 0 && membership.voters.count - damagedVoters - hoped < needed
+            if patience != .frozen, mayBeRuledOut, !isRuledOutByDamage { return .open }
             // The others can't make a quorum any more.
             return stagedVoters + hoped < needed ? .tooFew : .open
         }

@@ -102,7 +102,9 @@ package struct TransactionText {
         case "list": return one(.list(from: [], limit: Limits.transactionKeysMax))
         case "delete-all": return one(.deleteAll(limit: Limits.transactionKeysMax))
         case "delete-range":
-            return words(2).map { ends in
+            return words(2).flatMap { ends in
+                // With a space behind it, the end would be within the range.
+                guard !ends[1].contains(space) else { return nil }
                 let shared = Array(zip(ends[0], ends[1]).prefix { $0 == $1 }.map(\.0))
                 return .step(
                     KeyStep(shared, .deleteRange(from: ends[0], to: ends[1], limit: Limits.transactionKeysMax)))

@@ -426,6 +426,8 @@ final class RedisConnection: ChannelInboundHandler {
     /// What other nodes may be asked is kept here until it is answered, which may take seconds.
     private func keep(_ turn: Conversation.Turn, for one: Owed) {
         guard desk.proxy != nil, case let bytes = turn.payloadBytes, bytes >= Self.countedBytesMin else { return }
+        // It isn't in the decoder any more.
+        hold(heldBytes)
         one.bytes += bytes
         load.add(bytes)
     }
