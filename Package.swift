@@ -229,7 +229,6 @@ if !coreOnly {
     ]
     dependencies += [
         .package(url: "https://github.com/grpc/grpc-swift-2", from: "2.4.3"),
-        .package(url: "https://github.com/grpc/grpc-swift-nio-transport", from: "2.9.2"),
         .package(url: "https://github.com/grpc/grpc-swift-protobuf", from: "2.4.1"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
@@ -237,9 +236,6 @@ if !coreOnly {
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
     ]
     let grpcCore: Target.Dependency = .product(name: "GRPCCore", package: "grpc-swift-2")
-    // On Linux it holds only what its transports share: HTTP/2 without sockets and TLS.
-    let grpcTransport: Target.Dependency = .product(
-        name: "GRPCNIOTransportHTTP2TransportServices", package: "grpc-swift-nio-transport")
     let grpcProtobuf: Target.Dependency = .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")
     let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
     let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
@@ -249,7 +245,7 @@ if !coreOnly {
         .target(
             name: "Wire",
             dependencies: [
-                "Bytes", "Keyspace", "Telemetry", grpcCore, grpcProtobuf, grpcTransport, protobuf,
+                "Bytes", "Keyspace", "Telemetry", grpcCore, grpcProtobuf, protobuf,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP2", package: "swift-nio-http2"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
@@ -291,6 +287,7 @@ if !coreOnly {
             dependencies: [
                 grpcCore, "Admission", "Keyspace", "Bytes", "Server", "HTTPService", "RaftLog", "Telemetry", "Wire",
                 "Sharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOHPACK", package: "swift-nio-http2"),
                 .product(name: "NIOEmbedded", package: "swift-nio"), .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],

@@ -1,5 +1,4 @@
 public import GRPCCore
-internal import GRPCNIOTransportHTTP2TransportServices
 public import Keyspace
 internal import Synchronization
 
@@ -11,8 +10,6 @@ extension CallOptions {
     public static func flotilla(timeout: Duration? = nil) -> CallOptions {
         var options = CallOptions.defaults
         options.timeout = timeout
-        options.maxResponseMessageBytes = responseBytesMax
-        options.maxRequestMessageBytes = responseBytesMax
         return options
     }
 }
@@ -25,17 +22,8 @@ public final class Connection: Sendable {
     private let runner: Task<Void, Never>
 
     public init(_ endpoint: Address) {
-        let config = HTTP2ClientTransport.WrappedChannel.Config.defaults { config in
-            config.http2.maxFrameSize = 1 << 18
-            config.http2.targetWindowSize = 8 << 20
-            config.connection.maxIdleTime = nil
-            // A peer behind a cut link is found out in seconds, not when TCP gives up after minutes.
-            config.connection.keepalive = .init(time: .seconds(10), timeout: .seconds(5), allowWithoutCalls: true)
-            // Outboxes gather already; waiting 100 µs for more to flush would only add to every answer.
-            config.connection.flushCoalescing = nil
-        }
-        transport = EndpointTransport(endpoint, config: config)
-        let client = GRPCClient(transport: transport, interceptors: [DepartureWatch()])
+        transport = EndpointTransport(endpoint)
+        let client = GRPCClient(transport: transport)
         self.client = client
         runner = Task { try? await client.runConnections() }
     }

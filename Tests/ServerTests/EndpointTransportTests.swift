@@ -3,6 +3,7 @@ import FoundationEssentials
 import GRPCCore
 import Keyspace
 import NIOCore
+import NIOHPACK
 import NIOPosix
 import Server
 import Testing
@@ -61,12 +62,40 @@ private struct Empty: KvHandler {
         try await silent.close()
     }
 
+    @Test func aFailureIsReadFromTrailersAsItWasWritten() {
+        let sent = KvError(.busy, "100 % of «it»\n", retryAfterMilliseconds: 7)
+        guard case .failed(let error) = HPACKHeaders.trailers(.failed(RPCError(sent)), isAlone: true).status else {
+            return #expect(Bool(false), "it was taken for a success")
+        }
+        #expect(KvError(carriedBy: error) == sent && error.message == RPCError(sent).message)
+    }
+
+    @Test(
+        arguments: [[:], [":status": "200"], ["grpc-status": "99"], ["grpc-status": "", "grpc-message": "%"]]
+            as [HPACKHeaders])
+    func whatIsNoStatusIsNoSuccess(trailers: HPACKHeaders) {
+        if case .ok = trailers.status { Issue.record("\(trailers) were taken for a success") }
+    }
+
     @Test(.timeLimit(.minutes(20)))
-    func manyCallsAtOnceShareTheConnectionThatTheFirstOneOpens() async throws {
+    func callsThatAreGivenUpAtAnyMomentLeaveTheOthersAlone() async throws {
+        let listener = try await listen(at: try #require(Address("127.0.0.1:0")))
+        let connection = Connection(listener.endpoint)
+        for microseconds in 1...300 {
+            async let other: Void = get(connection)
+            try? await get(connection, timeout: .microseconds(3 * microseconds))
+            try await other
+        }
+        await listener.stop()
+    }
+
+    /// The second are more than one connection takes.
+    @Test(.timeLimit(.minutes(20)), arguments: [200, 2_500])
+    func manyCallsAtOnceShareTheConnectionThatTheFirstOneOpens(count: Int) async throws {
         let listener = try await listen(at: try #require(Address("127.0.0.1:0")))
         let connection = Connection(listener.endpoint)
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for _ in 0..<200 { group.addTask { try await get(connection) } }
+            for _ in 0..<count { group.addTask { try await get(connection) } }
             try await group.waitForAll()
         }
         await listener.stop()

@@ -33,13 +33,50 @@ extension HPACKHeaders {
         }
         headers.add(name: "grpc-status", value: "\(error.code.rawValue)")
         headers.add(name: "grpc-message", value: percentEncoded(error.message))
-        for (name, value) in error.metadata {
+        return headers.adding(error.metadata)
+    }
+
+    func adding(_ metadata: Metadata) -> HPACKHeaders {
+        var headers = self
+        for (name, value) in metadata {
             switch value {
             case .string(let text): headers.add(name: name, value: text)
             case .binary(let bytes): headers.add(name: name, value: Data(bytes).base64EncodedString())
             }
         }
         return headers
+    }
+
+    /// What trailers say.
+    package var status: CallStatus {
+        guard let number = first(name: "grpc-status") else {
+            return .failed(RPCError(code: .unavailable, message: "the answer has no status: nobody serves gRPC there"))
+        }
+        guard let code = RPCError.Code(Int(number).flatMap(Status.Code.init(rawValue:)) ?? .unknown) else { return .ok }
+        var metadata = Metadata()
+        for (name, value, _) in self where name.hasSuffix("-bin") {
+            // Senders may leave the padding out.
+            let padded = value + String(repeating: "=", count: (4 - value.utf8.count % 4) % 4)
+            if let bytes = Data(base64Encoded: padded) { metadata.addBinary(Array(bytes), forKey: name) }
+        }
+        let message = Self.percentDecoded(first(name: "grpc-message") ?? "")
+        return .failed(RPCError(code: code, message: message, metadata: metadata))
+    }
+
+    /// What is malformed stays as it is.
+    private static func percentDecoded(_ text: String) -> String {
+        var (rest, bytes) = (Array(text.utf8)[...], [UInt8]())
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%"), rest.count >= 2,
+                let coded = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16)
+            else {
+                bytes.append(byte)
+                continue
+            }
+            bytes.append(coded)
+            rest.removeFirst(2)
+        }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// As in gRPC's "Status-Message": all but printable ASCII, and the percent sign itself.

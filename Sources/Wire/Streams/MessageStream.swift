@@ -39,6 +39,8 @@ final class MessageStream: @unchecked Sendable {
     /// What has come waits for the speaker to listen.
     private var isBehind = false
     private var hasOtherEnded = false
+    /// What a server has ended with.
+    private var failure: RPCError?
     /// Of the window, since it was last opened.
     private var usedBytes = 0
     private var stall = (seconds: 0, bytes: 0)
@@ -47,6 +49,8 @@ final class MessageStream: @unchecked Sendable {
     private var head: HPACKHeaders?
     private let greets: Bool
     private var hasEnded = false
+    /// A client has sent all its requests, and goes on hearing.
+    private var isHalfClosed = false
     private var reset: HTTP2ErrorCode?
     /// Of messages since the last one whose way to the socket is followed, and of those up to it that aren't there yet.
     private var unfollowedBytes = 0
@@ -60,6 +64,8 @@ final class MessageStream: @unchecked Sendable {
         (speaker, budget, greets) = (call.speaker, call.budget, call.greets)
         reader = MessageReader(bytesMax: connection.limits.messageBytesMax)
     }
+
+    var hasGreeted: Bool { head == nil }
 
     func begin(on eventLoop: any EventLoop) {
         let bell = StreamBell(eventLoop) { [self] in connection.wake(self) }
@@ -80,12 +86,13 @@ final class MessageStream: @unchecked Sendable {
         usedBytes += frame.data.readableBytes + (frame.paddingBytes.map { $0 + 1 } ?? 0)
         stall.bytes += frame.data.readableBytes
         if hearing == .open, case .byteBuffer(let bytes) = frame.data { reader.add(bytes) }
-        if frame.endStream { return otherEnded() }
+        if frame.endStream { return otherEnded([:]) }
         hear()
         if usedBytes >= connection.limits.windowBytes / 2 { connection.wake(self) }
     }
 
-    func otherEnded() {
+    func otherEnded(_ trailers: HPACKHeaders) {
+        if !connection.serves, case .failed(let error) = trailers.status { failure = error }
         hasOtherEnded = true
         if hearing == .open { hearing = .ending }
         hear()
@@ -96,7 +103,8 @@ final class MessageStream: @unchecked Sendable {
         defer { reader.settle() }
         do {
             while !reader.isEmpty {
-                isBehind = !speaker.listens
+                // A client's stream is gone with the last frame: only the window holds its server back.
+                isBehind = connection.serves && !speaker.listens
                 if isBehind { return }
                 let message = try reader.next { [budget] (bytes) throws(RPCError) in
                     if bytes >= Self.countedBytesMin { try budget?.admit(bytes) }
@@ -109,8 +117,13 @@ final class MessageStream: @unchecked Sendable {
             return stopHearing(error as? RPCError ?? RPCError(code: .invalidArgument, message: "\(error)"))
         }
         guard hearing == .ending else { return }
-        stopHearing(
-            reader.isEmpty ? nil : RPCError(code: .invalidArgument, message: "the call ends before its request does"))
+        stopHearing(failure ?? (reader.isEmpty ? nil : cutShort))
+    }
+
+    private var cutShort: RPCError {
+        connection.serves
+            ? RPCError(code: .invalidArgument, message: "the call ends before its request does")
+            : RPCError(code: .internalError, message: "the call ends before its answer does")
     }
 
     private func stopHearing(_ failure: RPCError?) {
@@ -133,7 +146,12 @@ final class MessageStream: @unchecked Sendable {
     func look(_ context: ChannelHandlerContext, _ writer: inout ByteWriter) {
         bell?.reset()
         hear()
-        if let code = reset.take() { return write(.rstStream(code), context) }
+        if let code = reset.take() {
+            write(.rstStream(code), context)
+            // Of one that still waited for a place at its server nobody says that it is closed.
+            if !connection.serves { connection.forget(id) }
+            return
+        }
         guard !hasEnded else { return }
         // A client that isn't heard any more may wait until it has sent all, before it takes what it is owed.
         if !hasOtherEnded, usedBytes >= connection.limits.windowBytes / 2,
@@ -148,7 +166,14 @@ final class MessageStream: @unchecked Sendable {
             writeHead(context)
             write(writer.bytes, context)
         }
-        if !hasEnded, let status = speaker.status { end(status, context) }
+        guard !hasEnded, let status = speaker.status else { return }
+        if connection.serves { end(status, context) } else { endRequests(status, context) }
+    }
+
+    private func endRequests(_ status: CallStatus, _ context: ChannelHandlerContext) {
+        guard case .ok = status else { return abort(.cancel) }
+        guard !exchange(&isHalfClosed, with: true) else { return }
+        write(.data(.init(data: .byteBuffer(ByteBuffer()), endStream: true)), context)
     }
 
     private func writeHead(_ context: ChannelHandlerContext) {

@@ -34,8 +34,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     }
 
     package enum Side {
-        /// Makes one call, once the server has said its first word; the connection ends with it.
-        case client(HPACKHeaders, any StreamSpeaker)
+        /// Is told when the server has said its first word: from then on calls can be made.
+        case client(@Sendable (StreamConnection) -> Void)
         case server((HPACKHeaders) -> Reception)
     }
 
@@ -66,7 +66,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private static let stepSeconds = 5
     /// A client that has asked nothing for so long makes room; it comes back by itself.
     private static let idleSecondsMax = 600
-    /// Calls at once; more wait at the client.
+    /// Calls at once; more wait at the client, or take another connection.
     private static let streamsMax = 1_024
     private static let frameBytesMax = 256 << 10
     /// A read that fills its buffer is followed by another one, and heartbeats would have shrunk it to nothing.
@@ -88,11 +88,13 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     /// A larger one waits for the socket.
     private var isGranting = false
     private var lastStream = HTTP2StreamID.rootStream
+    /// Of a client's next call.
+    private var nextStream = 1
     private var willWork = false
     private var hasWritten = false
     private var isReadHeld = false
     private var isGreeted = false
-    /// The client has been told to make no more calls here.
+    /// No more calls are to be made here.
     private var isLeaving = false
     private var timer: Scheduled<Void>?
     private var silentSeconds = 0
@@ -129,6 +131,33 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                 mode: connection.serves ? .server : .client, frameDelegate: connection.farewell,
                 connectionConfiguration: whole, streamConfiguration: each),
             connection)
+    }
+
+    // MARK: - A client's calls
+
+    /// False: nothing was begun, and no more will be on this connection.
+    @discardableResult
+    func call(_ head: HPACKHeaders, _ speaker: any StreamSpeaker) -> Bool {
+        guard let context, !isLeaving, streams.count < Self.streamsMax, nextStream <= Int(HTTP2StreamID.maxID) else {
+            leave()
+            return false
+        }
+        idleSeconds = 0
+        open(HTTP2StreamID(nextStream), head: head, StreamCall(speaker, greets: true), context)
+        nextStream += 2
+        return true
+    }
+
+    /// The connection ends with the calls that are under way.
+    func leave() {
+        isLeaving = true
+        if streams.isEmpty { context?.eventLoop.execute { [self] in context?.close(promise: nil) } }
+    }
+
+    func forget(_ id: HTTP2StreamID) {
+        refusals[id] = nil
+        streams.removeValue(forKey: id)?.closed()
+        if isLeaving, !serves { leave() }
     }
 
     // MARK: - Life
@@ -198,13 +227,15 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                     workSoon()
                 }
             }
-            if head.endStream { streams[frame.streamID]?.otherEnded() }
+            if head.endStream { streams[frame.streamID]?.otherEnded(head.headers) }
         case .settings(.settings) where !isGreeted:
             isGreeted = true
             workSoon()
-            if case .client(let head, let speaker) = side {
-                open(1, head: head, StreamCall(speaker, greets: true), context)
-            }
+            if case .client(let greeted) = side { greeted(self) }
+        case .goAway where !serves:
+            // To begin one now would end the connection, and the others with it.
+            for stream in streams.values where !stream.hasGreeted { forget(stream.id) }
+            leave()
         default: break
         }
     }
@@ -226,9 +257,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
             window = size
             if window <= limits.windowBytes / 2 { workSoon() }
         } else if kind == StreamClosedEvent.self, let end = event as? StreamClosedEvent {
-            refusals[end.streamID] = nil
-            streams.removeValue(forKey: end.streamID)?.closed()
-            if !serves { context.eventLoop.execute { [self] in self.context?.close(promise: nil) } }
+            forget(end.streamID)
         }
     }
 

@@ -14,29 +14,35 @@ package enum CallPath {
 extension StreamSpeaker {
     /// Makes a call over a connection of its own. Returns when that has ended or can't be had, or the task is cancelled.
     package func call(_ path: String, at endpoint: Address) async {
-        let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-        let connecting =
-            if endpoint.isIPv4, let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
-                prepare(bootstrap, path, endpoint).connect(to: address)
-            } else {
-                // Of several addresses the first that answers.
-                prepare(bootstrap, path, endpoint).connect(host: endpoint.host, port: endpoint.port)
-            }
+        let connecting = StreamConnection.dial(endpoint, on: MultiThreadedEventLoopGroup.singleton.next()) {
+            $0.call(.request(path, at: endpoint), self)
+            $0.leave()
+        }
         let (life, end) = AsyncStream<Never>.makeStream()
         connecting.flatMap { $0.closeFuture }.whenComplete { _ in end.finish() }
         for await _ in life {}
         connecting.whenSuccess { $0.close(promise: nil) }
     }
+}
 
-    private func prepare(_ bootstrap: ClientBootstrap, _ path: String, _ endpoint: Address) -> ClientBootstrap {
+extension StreamConnection {
+    /// - Parameter greeted: on the loop, unless the channel fails or closes before.
+    static func dial(
+        _ endpoint: Address, on loop: any EventLoop, windowBytes: Int = 8 << 20,
+        greeted: @escaping @Sendable (StreamConnection) -> Void
+    ) -> EventLoopFuture<any Channel> {
         // A peer behind a cut link is found out in seconds, not when TCP gives up after minutes.
-        let limits = StreamConnection.Bounds(
-            messageBytesMax: CallOptions.responseBytesMax, windowBytes: 8 << 20, pingSeconds: 10, silentSecondsMax: 15)
-        return bootstrap.channelOption(.recvAllocator, value: StreamConnection.receiving).channelInitializer {
-            channel in
-            channel.eventLoop.makeCompletedFuture {
-                try StreamConnection.add(to: channel, .client(.request(path, at: endpoint), self), limits)
+        let limits = Bounds(
+            messageBytesMax: CallOptions.responseBytesMax, windowBytes: windowBytes, pingSeconds: 10,
+            silentSecondsMax: 15)
+        let bootstrap = ClientBootstrap(group: loop).channelOption(.recvAllocator, value: receiving)
+            .channelInitializer { channel in
+                loop.makeCompletedFuture { try add(to: channel, .client(greeted), limits) }
             }
+        if endpoint.isIPv4, let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
+            return bootstrap.connect(to: address)
         }
+        // Of several addresses the first that answers.
+        return bootstrap.connect(host: endpoint.host, port: endpoint.port)
     }
 }

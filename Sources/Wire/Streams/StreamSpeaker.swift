@@ -9,13 +9,13 @@ public protocol StreamSpeaker: AnyObject, Sendable {
     func begin(_ bell: StreamBell)
     /// A whole message has come.
     func receive(_ message: UnsafeRawBufferPointer) throws
-    /// Nothing more comes: the other side has ended, or what it said can't be taken.
+    /// Nothing more comes: the other side has ended (a server: with this failure), or what it said can't be taken.
     func heardAll(_ failure: RPCError?)
-    /// While false, nothing more is read.
+    /// While false, nothing more is read; in a client, no more than the window lets come.
     var listens: Bool { get }
     /// Appends the next message. False: there is nothing to say now.
     func speak(into message: inout ByteWriter) -> Bool
-    /// In a server: all is said, and the call ends so.
+    /// All is said. In a server the call ends so; in a client a failure cancels it.
     var status: CallStatus? { get }
     /// The stream is gone.
     func end()
