@@ -9,7 +9,10 @@ public struct MoveBench: Sendable {
     public var shard: ShardID = 0
     /// What is put into the shard before.
     public var mebibytes = 64
-    public var valueBytes = 2_048
+    /// Each size is as likely as any other.
+    public var valueBytes = 200...4_096
+    /// An earlier run has put it there.
+    public var isFilled = false
     public var moves = 20
     public var writers = 16
     public var readers = 16
@@ -118,13 +121,14 @@ public struct MoveBench: Sendable {
             throw Obstacle(description: "there is one group only; join another one, to which the shard can move")
         }
         let keys = keys(map.shardCount)
-        try await load(client, keys.own)
+        let values = Values(valueBytes)
+        if !isFilled { try await load(client, keys.own, values) }
         let watch = Watch()
         let callers = Task {
             await withTaskGroup(of: Void.self) { group in
                 for number in 0..<writers + readers {
                     group.addTask(executorPreference: FlotillaClient.executor()) {
-                        await call(client, number, keys, watch)
+                        await call(client, number, keys, values, watch)
                     }
                 }
             }
@@ -189,7 +193,7 @@ public struct MoveBench: Sendable {
     /// Of the shard as many as make up its size, of the others a thousand.
     private func keys(_ shardCount: Int) -> Keys {
         var keys: Keys = ([], [])
-        let wanted = max(1, (mebibytes << 20) / valueBytes)
+        let wanted = max(1, (mebibytes << 20) / ((valueBytes.lowerBound + valueBytes.upperBound) / 2))
         var number = 0
         while keys.own.count < wanted || (shardCount > 1 && keys.other.count < 1_000) {
             let key = Array("move:\(number)".utf8)
@@ -203,21 +207,37 @@ public struct MoveBench: Sendable {
         return keys
     }
 
-    private var value: [UInt8] { [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes) }
+    /// Bytes that don't compress: a copy is as large as it says, however often it is written over.
+    private struct Values {
+        private static let startsCount = 1 << 20
+        private let sizes: ClosedRange<Int>
+        private let noise: [UInt8]
 
-    private func load(_ client: FlotillaClient, _ keys: [[UInt8]]) async throws {
+        init(_ sizes: ClosedRange<Int>) {
+            self.sizes = sizes
+            var state: UInt64 = 1
+            noise = (0..<Self.startsCount + sizes.upperBound).map { _ in UInt8(draw(&state, below: 256)) }
+        }
+
+        func next(_ state: inout UInt64) -> [UInt8] {
+            let start = draw(&state, below: Self.startsCount)
+            return Array(noise[start..<start + sizes.lowerBound + draw(&state, below: sizes.count)])
+        }
+    }
+
+    /// Knuth's linear congruential generator of MMIX.
+    private static func draw(_ state: inout UInt64, below end: Int) -> Int {
+        state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+        return Int(state >> 33) % end
+    }
+
+    private func load(_ client: FlotillaClient, _ keys: [[UInt8]], _ values: Values) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for worker in 0..<64 {
-                group.addTask {
-                    // Bytes that don't compress: a copy is as large as it says.
+                group.addTask(executorPreference: FlotillaClient.executor()) {
                     var state = UInt64(worker + 1)
                     for place in stride(from: worker, to: keys.count, by: 64) {
-                        var bytes = value
-                        for byte in bytes.indices {
-                            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-                            bytes[byte] = UInt8(truncatingIfNeeded: state >> 56)
-                        }
-                        try await client.put(keys[place], bytes)
+                        try await client.put(keys[place], values.next(&state))
                     }
                 }
             }
@@ -225,7 +245,7 @@ public struct MoveBench: Sendable {
         }
     }
 
-    private func call(_ client: FlotillaClient, _ number: Int, _ keys: Keys, _ watch: Watch) async {
+    private func call(_ client: FlotillaClient, _ number: Int, _ keys: Keys, _ values: Values, _ watch: Watch) async {
         let isWriter = number < writers
         let place = isWriter ? number : number - writers
         let isOwn = keys.other.isEmpty || place * 100 < (isWriter ? writers : readers) * share
@@ -233,11 +253,10 @@ public struct MoveBench: Sendable {
         let kind: Kind = isOwn ? (isWriter ? .write : .read) : .other
         var state = UInt64(number + 1) &* 0x9e37_79b9_7f4a_7c15
         while !Task.isCancelled {
-            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-            let key = pool[Int((state >> 33) % UInt64(pool.count))]
+            let key = pool[Self.draw(&state, below: pool.count)]
             let start = ContinuousClock.now
             do throws(ClientError) {
-                if isWriter { try await client.put(key, value) } else { _ = try await client.get(key) }
+                if isWriter { try await client.put(key, values.next(&state)) } else { _ = try await client.get(key) }
                 watch.succeeded(kind, since: start)
             } catch {
                 watch.failed(error.message)

@@ -153,12 +153,20 @@ public final class ControllerClient: Sendable {
         }
     }
 
-    /// The newest config, once its number is above this one, or after the wait.
-    public func query(newerThan number: UInt64, wait: Duration) async throws(ClientError) -> HeldMap {
-        var request = Flotilla_V1_QueryRequest()
-        request.newerThan = number
-        request.waitMs = UInt32(clamping: Int64(wait / .milliseconds(1)))
-        return try await call { [request] in try await $0.query(request, options: $1) }
+    /// The newest config, once its number is above this one, or after the wait at the latest.
+    ///
+    /// - Parameter yields: at once, if many wait there already.
+    public func query(newerThan number: UInt64, wait: Duration, yields: Bool = false) async throws(ClientError)
+        -> HeldMap
+    {
+        try await call { controller, options in
+            var request = Flotilla_V1_QueryRequest()
+            (request.newerThan, request.yields) = (number, yields)
+            // A leader that waits must not be taken for one that is silent.
+            let wait = options.timeout.map { min(wait, $0 * 2 / 3) } ?? wait
+            request.waitMs = UInt32(clamping: Int64(wait / .milliseconds(1)))
+            return try await controller.query(request, options: options)
+        }
     }
 
     private static func requestID() -> Data { Data(RandomBytes.make(16)) }
@@ -207,7 +215,7 @@ public final class ControllerClient: Sendable {
                     step = core.cancelled()
                 }
             case .failed(let failure):
-                if failure.code == .unavailable { places.withLock { $0.gaveNoAnswer() } }
+                if failure.code == .unavailable, !Task.isCancelled { places.withLock { $0.gaveNoAnswer() } }
                 throw ClientError(failure)
             }
         }

@@ -117,7 +117,12 @@ public final class ExportClient: Sendable {
                 try await peer.readExport(request, options: .flotilla()) { response in
                     for try await piece in response.messages {
                         pulse.beat()
-                        came.withLock { $0.append(contentsOf: piece.data) }
+                        let count = came.withLock { came in
+                            came.append(contentsOf: piece.data)
+                            return came.count
+                        }
+                        // Whoever goes on beyond what was asked for might never end.
+                        if length > 0, count > length { return }
                     }
                 }
             }

@@ -38,6 +38,7 @@ public final class FlotillaClient: Sendable {
     private let connections = Mutex<[String: [SessionStream?]]>([:])
     private let state: Mutex<ClientState>
     private let listeners = MapListeners()
+    private let watcher = Mutex<Task<Void, Never>?>(nil)
     private let spread = Atomic<Int>(0)
 
     /// - Parameter endpoints: addresses of the controller's nodes, HOST:PORT.
@@ -77,6 +78,8 @@ public final class FlotillaClient: Sendable {
     }
 
     public func close() {
+        watcher.withLock { $0.take() }?.cancel()
+        state.withLock { $0.watch = MapWatch() }
         for stream in connections.withLock({ $0.values.joined() }) { stream?.close() }
     }
 
@@ -272,7 +275,7 @@ public final class FlotillaClient: Sendable {
         _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Operation
     ) async throws(ClientError) -> KvResponse.Result {
         var call = started
-        let step = state.withLock { call.begin(&$0, now: ClientClock.now, wall: ClientClock.wall) }
+        let step = begin(&call)
         return try await carryOn(&call, from: step, operation)
     }
 
@@ -292,7 +295,7 @@ public final class FlotillaClient: Sendable {
             }
         }
         var call = started
-        let step = state.withLock { call.begin(&$0, now: ClientClock.now, wall: ClientClock.wall) }
+        let step = begin(&call)
         guard case .ask(let ask) = step, let stream = stream(ask.address) else { return persist(call, from: step) }
         let waiter = SessionStream.Waiter.callback { [self, call] outcome in
             var call = call
@@ -302,6 +305,36 @@ public final class FlotillaClient: Sendable {
         let asked = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation(ask.stamp))
         stream.send(asked, ask.patience, for: waiter)
     }
+
+    private func begin(_ call: inout KvCall) -> KvCall.Step {
+        let (step, watches) = state.withLock { state in
+            let now = ClientClock.now
+            return (call.begin(&state, now: now, wall: ClientClock.wall), state.watch.used(now: now))
+        }
+        if watches { watchMap() }
+        return step
+    }
+
+    /// Carries out a `MapWatch`. It doesn't keep the client alive.
+    private func watchMap() {
+        let task = Task { [weak self, controller] in
+            while let known = self?.watchedMap() {
+                let start = ClientClock.now
+                let map = try? await controller.query(newerThan: known, wait: MapWatch.wait, yields: true).map
+                if let map { self?.adopt(map) }
+                let rest = MapWatch.rest(
+                    afterNews: map?.number ?? 0 > known, waited: map == nil ? .zero : ClientClock.now - start)
+                guard await ClientClock.sleep(until: ClientClock.now + rest) else { return }
+            }
+        }
+        watcher.withLock { exchange(&$0, with: task) }?.cancel()
+    }
+
+    private func watchedMap() -> UInt64? {
+        state.withLock { $0.watch.goesOn(now: ClientClock.now) ? $0.routes.number : nil }
+    }
+
+    private func adopt(_ map: ShardMap) { state.withLock { $0.routes.adopt(map) } }
 
     private func carryOn(
         _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Operation

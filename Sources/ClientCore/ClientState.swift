@@ -5,6 +5,7 @@ package import Keyspace
 /// Times are since any moment that stays the same, except for `wall`, which is Unix milliseconds: sessions end by it.
 package struct ClientState: Sendable {
     package var routes = RoutingTable()
+    package var watch = MapWatch()
     package var sessions: SessionTable
     /// One attempt is given up, and another node tried, after this long.
     let attemptPatience: Duration

@@ -205,7 +205,7 @@ public struct ClusterModel: Sendable {
             let transfers = group.nodes.filter(\.answers).flatMap { $0.report?.transfers ?? [] }
             if !transfers.isEmpty { moveLog.observe(transfers, of: group.gid) }
             for report in group.nodes.filter(\.answers).compactMap(\.report) where report.role == .leader {
-                moveLog.observe(report.arrivals, report.arrived, of: group.gid)
+                moveLog.observe(report.arrivals, report.arrived, of: group.gid, &events)
             }
         }
     }

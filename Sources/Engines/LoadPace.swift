@@ -1,4 +1,3 @@
-internal import Glibc
 internal import Synchronization
 
 /// How fast a family is loaded into an engine that has one writer.
@@ -8,10 +7,6 @@ internal import Synchronization
 final class LoadPace: Sendable {
     private static let sliceBytesAlone = 2 << 20
     private static let sliceBytesShared = 512 << 10
-    /// A rest is so many times as long as its slice.
-    private static let restFactor = 3
-    /// On a slow disk it must come to an end too.
-    private static let restMax: Duration = .milliseconds(50)
     /// So long after a batch another one is expected.
     private static let quietMin: Duration = .milliseconds(100)
 
@@ -27,11 +22,6 @@ final class LoadPace: Sendable {
 
     /// Does a slice, and rests. The caller holds no lock.
     func slice(_ body: () throws(EngineError) -> Void) throws(EngineError) {
-        let start = ContinuousClock.now
-        try body()
-        if isShared {
-            let rest = min((.now - start) * Self.restFactor, Self.restMax)
-            usleep(UInt32(rest / .microseconds(1)))
-        }
+        try SliceRest.follow(if: isShared, body)
     }
 }

@@ -143,9 +143,9 @@ public final class NodeDirectory: Sendable {
                 engine: engine, role: role, groupId: groupId, nodeId: nodeId, incarnation: incarnation)
             try store(identity, path)
         }
-        removeTree("\(path)/staging", itself: false)
-        try makeDirectories("\(path)/staging", isPassing: true)
-        return NodeDirectory(path: path, identity: identity, lock: lock)
+        let directory = NodeDirectory(path: path, identity: identity, lock: lock)
+        try directory.staging.empty()
+        return directory
     }
 
     /// Whether a server may run on it as this node.

@@ -8,6 +8,12 @@ public final class StagingArea: Sendable {
 
     public init(_ path: String) { self.path = path }
 
+    /// Before anybody uses it.
+    func empty() throws(EngineError) {
+        removeTree(path, itself: false)
+        try makeDirectories(path, isPassing: true)
+    }
+
     /// A new, empty directory, which nobody else is given while the process lives.
     public func make(_ kind: String) throws(EngineError) -> String {
         let directory = "\(path)/\(kind)-\(serial.add(1, ordering: .relaxed).newValue)"

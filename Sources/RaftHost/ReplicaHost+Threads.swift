@@ -353,9 +353,6 @@ extension ReplicaHost {
         }
     }
 
-    /// After a slice of reclaiming the writer has the engine for three times as long, within reason.
-    private static func rest(afterSliceOf time: Milliseconds) -> Milliseconds { min(max(3 * time, 1), 50) }
-
     /// - Parameter reclaimAt: when the next slice is due; `nil`: there is nothing to reclaim.
     private func carryOut(_ chore: Chore, _ reclaimAt: inout Milliseconds?) throws(EngineError) {
         switch chore {
@@ -388,7 +385,7 @@ extension ReplicaHost {
                 let start = HostClock.monotonic()
                 guard try engine.reclaim() else { return }
                 let end = HostClock.monotonic()
-                reclaimAt = end + Self.rest(afterSliceOf: end - start)
+                reclaimAt = end + max(1, Milliseconds(SliceRest.after(.milliseconds(end - start)) / .milliseconds(1)))
             } catch {
                 later(.reclaim, after: error)
                 throw error

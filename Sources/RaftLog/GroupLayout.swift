@@ -157,15 +157,6 @@ public struct AppliedState: Sendable, Equatable {
 }
 
 extension GroupLayout {
-    /// How far the state machine is, as `view` sees it.
-    public func applied(in view: any ReadView) throws(EngineError) -> AppliedState {
-        // One row, for whoever reads a key that ends. What is missing or damaged is judged with all the others.
-        if let row = try view.get(meta, key: Self.appliedKey), let state = try? AppliedState(encoded: row) {
-            return state
-        }
-        return try GroupStorageRows.load(self, in: view).applied
-    }
-
     /// The physical family of a logical name, as `view` sees it.
     public func family(_ name: String, in view: any ReadView) throws(EngineError) -> FamilyID? {
         try family(at: Self.familyKey(name), in: view)

@@ -96,3 +96,14 @@ public struct RestoredState: Sendable {
         self.membership = membership
     }
 }
+
+extension GroupLayout {
+    /// How far the state machine is, as `view` sees it.
+    public func applied(in view: any ReadView) throws(EngineError) -> AppliedState {
+        // One row, for whoever reads a key that ends. What is missing or damaged is judged with all the others.
+        if let row = try view.get(meta, key: Self.appliedKey), let state = try? AppliedState(encoded: row) {
+            return state
+        }
+        return try GroupStorageRows.load(self, in: view).applied
+    }
+}

@@ -329,7 +329,7 @@ public struct GroupReader {
     }
 
     /// What is there of a frozen shard.
-    public enum FrozenRows { case family(FamilyID), none }
+    public enum FrozenRows: Sendable { case family(FamilyID), none }
 
     /// The rows of a shard that is frozen under this epoch; `nil` if it isn't.
     public func frozen(_ shard: ShardEpoch) throws(EngineError) -> FrozenRows? {
@@ -349,6 +349,17 @@ public struct GroupReader {
         guard let record = try record(shard.shard), record.isMoving(under: shard.epoch) else { return nil }
         let rows = try family(shard.shard).map { FrozenRows.family($0) } ?? .none
         return MovingShard(rows: rows, through: try applied().position.index)
+    }
+
+    /// What this replica can give of a shard that is on the move: its own, or what it has staged of another group's.
+    ///
+    /// - Parameter missing: what the replica waits for: a copy of that is out of date.
+    public func copy(of shard: ShardEpoch, missing: String?) throws(EngineError) -> MovingShard? {
+        if let own = try moving(shard) { return own }
+        guard missing != StagedShard.name(shard) else { return nil }
+        guard let staged = try layout.staged(StagedShard.name(shard), in: view) else { return nil }
+        let rows = staged.family.map { FrozenRows.family($0) } ?? FrozenRows.none
+        return MovingShard(rows: rows, through: try decode(staged.note, StagedShard.init(encoded:)).through)
     }
 
     /// What has changed in a shard since a copy of it was as of `index`; `nil`: it isn't on the move under this epoch.
@@ -403,6 +414,18 @@ public struct GroupReader {
     public func hashes(_ shard: ShardID) throws(EngineError) -> ShardHashes {
         guard let family = try family(shard) else { return ShardHashes() }
         return try ShardRows.hashes(of: family, in: view)
+    }
+
+    /// The same without reading users' rows, for who knows the content hash of all rows in this view.
+    func hashes(_ shard: ShardID, ofAll sum: ContentHash) throws(EngineError) -> ShardHashes {
+        var hashes = ShardHashes(user: sum)
+        guard let family = try family(shard) else { return hashes }
+        try view.scan(family, upper: [ShardRows.user]) { key, value in
+            hashes.session.add(key: key, value: value)
+            return true
+        }
+        hashes.user.remove(hashes.session)
+        return hashes
     }
 
     /// The end, in the shard's time, of the session that ends first.

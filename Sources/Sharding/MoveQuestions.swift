@@ -63,11 +63,15 @@ public struct StageOrder: Sendable, Equatable {
         case through(LogIndex)
         /// What the source froze.
         case all(ShardHashes)
+        /// What the own group keeps for a member that was away, in the place of what that one has. Whether it is what was frozen
+        /// the entry tells that waits for it.
+        case kept
 
         func isMet(by staged: StagedShard) -> Bool {
             switch self {
             case .through(let index): staged.through >= index
             case .all(let hashes): staged.hashes == hashes
+            case .kept: true
             }
         }
     }
@@ -89,13 +93,38 @@ public struct StageOrder: Sendable, Equatable {
         self.source = source
         self.addresses = addresses
     }
+
+    /// Whom a member asks for a whole copy, group by group: if no node of the source gives one, others of its own may have one.
+    public func holders(own party: Party, _ membership: Membership, _ id: ReplicaID) -> [SourceGroup] {
+        let first = SourceGroup(party: source, addresses: addresses)
+        let fellows = membership.members.filter { $0.id != id }.map(\.address)
+        return source.gid == party.gid || fellows.isEmpty
+            ? [first] : [first, SourceGroup(party: party, addresses: fellows)]
+    }
+
+    /// Whether an export with this content hash (`nil`: it has no rows) is all that was frozen.
+    public func isAll(_ contentHash: String?) -> Bool {
+        guard case .all(let hashes) = goal else { return false }
+        return hashes.areThose(of: contentHash)
+    }
+}
+
+extension ShardHashes {
+    /// Of all rows, as a manifest has it.
+    var sum: ContentHash {
+        var sum = user
+        sum.add(session)
+        return sum
+    }
+
+    func areThose(of contentHash: String?) -> Bool { sum.description == contentHash ?? ContentHash().description }
 }
 
 /// What a member asks a node to make files of.
 public enum ExportQuestion: Sendable, Equatable {
     /// The whole group, for the member of this incarnation.
     case snapshot(for: Incarnation)
-    /// A shard that is on the move.
+    /// A shard that is on the move: from here, or to here.
     case shard(ShardEpoch)
     /// The whole group in portable chunks, for a tool that is no member.
     /// - Parameter fromLeader: refuse unless this node leads, and has confirmed that it does.

@@ -75,6 +75,24 @@ import Testing
         #expect(cluster.events(.move).map(\.text) == ["shard 0 has moved from group 100 to group 101"])
     }
 
+    @Test func eventsTellOfEachQuarterOfALongCopyOnce() {
+        var cluster = moving()
+        for seconds in UInt64(1)...9 {
+            for place in 0..<3 {
+                cluster.change(101, place) {
+                    $0.transfers = [.init(shard: 0, epoch: 2, copiedBytes: seconds << 20, totalBytes: 10 << 20)]
+                    $0.arrivals = [
+                        .init(shard: 0, epoch: 2, from: 100, step: .copying, behindBytes: 0, sinceMs: seconds * 1_000)
+                    ]
+                }
+            }
+            cluster.observe()
+        }
+        let told = cluster.model.events(limit: 10).map(\.text).filter { $0.hasPrefix("shard 0 on its way") }
+        #expect(told.count == 3)
+        #expect(told.first == "shard 0 on its way to group 101: 8 of 10 MiB, 1024 KiB/s, about 2 s left")
+    }
+
     @Test func theBarIsThatOfTheMemberThatHasGotFarthest() throws {
         var cluster = moving()
         #expect(cluster.model.moves().live.first?.copiedBytes == nil)

@@ -139,6 +139,9 @@ import Testing
         _ = core.wait(1, newerThan: 3, until: .max, now: 7)
         #expect(core.wakeAt == 7 + ControllerCore.waitMax)
         for number in UInt64(2)...UInt64(ControllerCore.waitersMax) {
+            if number > ControllerCore.yieldingMax {
+                #expect(core.wait(number, newerThan: 3, until: 100, yields: true, now: 7) == [.release(number)])
+            }
             #expect(core.wait(number, newerThan: 3, until: 100, now: 7) == [])
         }
         #expect(core.wait(9_999, newerThan: 3, until: 100, now: 7) == [.release(9_999)])

@@ -18,6 +18,29 @@ import Testing
         #expect(table.has(subject) && table.has(other))
     }
 
+    @Test func whatIsKeptWaitsForEachMemberThatIsAwayAndTakesNobodysPlace() {
+        var table = ExportTable()
+        let isKept = table.keep(subject.shard, as: 100, for: 2, bytes: 10, free: 40, now: 0)
+        #expect(isKept && table.kept(subject.shard) == 100)
+        for number in 1...UInt64(ExportTable.openMax) { #expect(table.open(nil, as: number, now: 0) == .make) }
+        #expect(table.removeIdle(now: ExportTable.keptIdleMax) == [])
+        for isLast in [false, true] {
+            #expect(table.open(subject, as: 50, now: 0) == .ready(100))
+            #expect(table.close(100) == false)
+            #expect(table.removeIdle(now: ExportTable.idleMax + 1) == (isLast ? [100] : []))
+        }
+    }
+
+    @Test func whatIsKeptIsBoundedInRoomAndTime() {
+        var table = ExportTable()
+        let kept = (UInt64(1)...3).map {
+            table.keep(ShardEpoch(shard: 0, epoch: $0), as: $0, for: 1, bytes: 10, free: 100, now: $0)
+        }
+        #expect(kept == [true, true, false])
+        #expect(table.removeIdle(now: ExportTable.keptIdleMax + 2) == [1])
+        #expect(table.removeKept() == [2])
+    }
+
     @Test func itGoesWithTheLastWhoHasItAlsoIfThatOneStillWaitedWhenTheFirstWasDone() {
         var table = ExportTable()
         _ = table.open(subject, as: 1, now: 0)

@@ -86,6 +86,9 @@ import Testing
     }
     private func isLeader(_ question: MoveQuestion) -> Bool { if case .leader = question { true } else { false } }
     private func isFreeze(_ question: MoveQuestion) -> Bool { if case .freeze = question { true } else { false } }
+    private func isKeep(_ question: MoveQuestion) -> Bool {
+        if case .keep(_, for: 1) = question { true } else { false }
+    }
     private func isCollect(_ question: MoveQuestion) -> Bool { if case .collect = question { true } else { false } }
 
     /// With its members asked to stage the shard.
@@ -238,6 +241,8 @@ import Testing
         while bench.count(where: { isStage($0, of: 3) }) > 0 {
             try bench.answer(.failed(.init("it is down"))) { isStage($0, of: 3) }
         }
+        #expect(bench.count(where: isCollect) == 0, "its files are to be kept for who is away")
+        try bench.answer(.failed(.init("no room")), where: isKeep)
         try bench.answer(.done, where: isCollect)
         try bench.answer(.done) { $0 == .report(shard, .collected) }
         #expect(bench.driver.running.isEmpty)
@@ -476,6 +481,7 @@ import Testing
             try bench.answer(.failed(.init("being fetched", isBusy: true))) { isStage($0, of: 3) }
             bench.pass(500)
         }
+        try bench.answer(.done, where: isKeep)
         #expect(bench.count(where: isCollect) == 1)
     }
 
@@ -606,6 +612,28 @@ import Testing
         #expect(!bench.asks.contains { if case .snapshot = $0.question { true } else { false } })
     }
 
+    private func isKept(_ question: MoveQuestion) -> Bool {
+        if case .fetch(let order) = question { order.goal == .kept && order.source.gid == Self.own } else { false }
+    }
+
+    private func withoutKeptFiles(_ standing: MoveDriver.Standing) throws -> Bench {
+        var bench = Bench(standing)
+        try bench.answer(.failed(.init("none")), where: isKept)
+        bench.pass(500)
+        try bench.answer(.failed(.init("none")), where: isKept)
+        return bench
+    }
+
+    @Test func keptFilesThatAreOfNoUseAreNotFetchedForEver() throws {
+        var bench = Bench(lacking())
+        for _ in 0..<2 {
+            #expect(bench.count { $0 == snapshot(3) } == 0)
+            try bench.answer(.staged(isActivated: false), where: isKept)
+            bench.pass(500)
+        }
+        #expect(bench.count(where: isKept) == 0 && bench.count { $0 == snapshot(3) } == 1)
+    }
+
     private func snapshot(_ id: UInt64, at address: String? = nil) -> MoveQuestion {
         .snapshot(from: ReplicaID(id), at: address ?? "b\(id)", term: 5)
     }
@@ -615,7 +643,7 @@ import Testing
         var standing = lacking()
         standing.leader = ReplicaID(7)
         standing.leaderAddress = "b7"
-        var bench = Bench(standing)
+        var bench = try withoutKeptFiles(standing)
         for place in [snapshot(7), snapshot(2), snapshot(3)] {
             #expect(bench.asks.last?.question == place)
             try bench.answer(.failed(.init("down"))) { $0 == place }
@@ -627,7 +655,7 @@ import Testing
     @Test func aLeaderThatHasMovedIsSoughtWhereItWasHeardAndThenWhereItWas() throws {
         var standing = lacking()
         standing.leaderAddress = "c3"
-        var bench = Bench(standing)
+        var bench = try withoutKeptFiles(standing)
         for place in [snapshot(3, at: "c3"), snapshot(3), snapshot(2)] {
             #expect(bench.asks.last?.question == place)
             try bench.answer(.failed(.init("down"))) { $0 == place }
@@ -635,10 +663,10 @@ import Testing
     }
 
     @Test func afterTheSourceASnapshotIsSoughtFromTheLeaderFirst() throws {
-        var bench = Bench(lacking())
+        var bench = try withoutKeptFiles(lacking())
         try bench.answer(.failed(.init("busy"))) { $0 == snapshot(3) }
         try bench.answer(.failed(.init("busy"))) { $0 == snapshot(2) }
-        #expect(bench.notes == ["no snapshot from node 3: busy", "no snapshot from node 2: busy"])
+        #expect(bench.notes.suffix(2) == ["no snapshot from node 3: busy", "no snapshot from node 2: busy"])
         bench.pass(500)
         #expect(bench.count { $0 == snapshot(3) } == 1, "again, after a rest")
     }

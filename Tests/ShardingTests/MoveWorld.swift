@@ -254,7 +254,7 @@ final class MoveWorld {
         switch ask.question {
         // A transfer ends when its sender falls silent: this is never lost without a word. Nor is what a process does by
         // itself.
-        case .fetch, .stage, .snapshot, .sweep: if fate < 2 { fate = 2 }
+        case .fetch, .keep, .stage, .snapshot, .sweep: if fate < 2 { fate = 2 }
         default: if fate == 0 { return }
         }
         let answer: (MoveAnswer) throws -> Void = { answer in
@@ -309,8 +309,10 @@ final class MoveWorld {
         case .stage(let order, let member):
             guard let other = group.replicas.first(where: { $0.id == member.id }) else { return }
             try stage(order, at: other, group, answer)
+        // The simulator has files that are kept; here it comes to a snapshot.
+        case .fetch(let order) where order.goal == .kept: try answer(.failed(.init("nothing is kept")))
         case .fetch(let order): try stage(order, at: replica, group, answer)
-        case .handOver: try answer(.done)
+        case .handOver, .keep: try answer(.done)
         case .report(let shard, let event):
             try change(.report(shard: shard.shard, epoch: shard.epoch, event: event))
             try answer(.done)

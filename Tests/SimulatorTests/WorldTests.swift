@@ -35,6 +35,14 @@ import Testing
         #expect(total.unknown > 0 && total.failed > 0 && total.repeats > 0 && total.clientCrashes > 0)
     }
 
+    @Test func movesAreEndedByForceAndCopiesComeFromFellowMembers() {
+        var total = World.run(World.Options(seed: 47))
+        for seed in UInt64(48)...200 where total.forced == 0 || total.fromFellows == 0 {
+            total.add(World.run(World.Options(seed: seed)))
+        }
+        #expect(total.forced > 0 && total.fromFellows > 0)
+    }
+
     /// Up to 1,024 callers write into the shard that moves, onto slow disks: it arrives, again and again, and all that
     /// waits is bounded.
     @Test(arguments: [UInt64(3)]) func aHotShardArrives(seed: UInt64) {

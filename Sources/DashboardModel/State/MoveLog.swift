@@ -6,6 +6,9 @@ struct MoveLog: Sendable, Equatable {
     /// More changes at a time than this are one event: a join moves hundreds of shards.
     static let eventsAtOnceMax = 10
 
+    /// Milliseconds after which events tell how far a move is.
+    private static let longMin: UInt64 = 2_000
+
     struct Key: Sendable, Hashable, Comparable {
         var shard: ShardID
         var epoch: UInt64
@@ -27,6 +30,22 @@ struct MoveLog: Sendable, Equatable {
         var step: NodeStatus.Arrival.Step?
         var behind: UInt64?
         var outage: UInt64?
+        /// Quarters of the copy that events have told of; one more once it follows its source.
+        var told = 0
+
+        /// How far it is, if that is further than was told.
+        mutating func news(of arrival: NodeStatus.Arrival) -> String? {
+            if arrival.step == .following, told <= 4 {
+                told = 5
+                return "copied, and \(arrival.behindBytes >> 10) KiB behind its source"
+            }
+            guard arrival.step == .copying, let copied, let total, copied < total else { return nil }
+            let quarters = Int(4 * Double(copied) / Double(total))
+            guard quarters > told else { return nil }
+            told = quarters
+            let rate = max(1, copied / max(1, arrival.sinceMs / 1_000))
+            return "\(copied >> 20) of \(total >> 20) MiB, \(rate >> 10) KiB/s, about \((total - copied) / rate) s left"
+        }
 
         var answer: Answer.Move {
             Answer.Move(
@@ -156,12 +175,17 @@ struct MoveLog: Sendable, Equatable {
     }
 
     /// Takes over what the leader of a group says of the shards that come to it.
-    mutating func observe(_ arrivals: [NodeStatus.Arrival], _ arrived: [NodeStatus.Arrived], of gid: GroupID) {
+    mutating func observe(
+        _ arrivals: [NodeStatus.Arrival], _ arrived: [NodeStatus.Arrived], of gid: GroupID, _ events: inout EventLog
+    ) {
         for arrival in arrivals {
             let key = Key(shard: arrival.shard, epoch: arrival.epoch)
             guard live[key]?.to == gid else { continue }
             live[key]?.step = arrival.step
             live[key]?.behind = arrival.behindBytes
+            guard arrival.sinceMs >= Self.longMin, let news = live[key]?.news(of: arrival) else { continue }
+            events.add(
+                .move, .info, group: gid, shard: key.shard, "shard \(key.shard) on its way to group \(gid): \(news)")
         }
         for move in arrived {
             // Most are over when they are heard of.

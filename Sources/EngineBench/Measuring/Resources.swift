@@ -73,6 +73,4 @@ func makeDirectory(_ path: String) throws {
     do throws(EngineError) { try makeDirectories(path, isPassing: true) } catch { throw BenchError("\(error)") }
 }
 
-func removeDirectory(_ path: String) { removeTree(path, itself: true) }
-
 func systemErrorText() -> String { String(cString: strerror(errno)) }

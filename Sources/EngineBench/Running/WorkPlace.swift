@@ -1,4 +1,5 @@
 internal import CommandSupport
+internal import Engines
 internal import FoundationEssentials
 internal import Glibc
 internal import Synchronization
@@ -20,7 +21,7 @@ final class WorkPlace {
     }
 
     func remove() {
-        removeDirectory(path)
+        removeTree(path, itself: true)
         if let made { rmdir(made) }
     }
 

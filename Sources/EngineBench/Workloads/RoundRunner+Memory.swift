@@ -1,3 +1,5 @@
+internal import Engines
+
 extension RoundRunner {
     private static let fillBatch = 256
     private static let churnBatch = 32
@@ -47,7 +49,7 @@ extension RoundRunner {
         round.anonymousBytes = max(mostFilling, filled, samples.max() ?? 0)
         round.diskBytes = occupiedBytes(engineDirectory)
         try subject.close()
-        removeDirectory(directory)
+        removeTree(directory, itself: true)
     }
 
     /// Answers what it saw of anonymous memory, in order; at least one sample.

@@ -1,3 +1,5 @@
+internal import Engines
+
 extension RoundRunner {
     /// Export, ingest or both; a call is a whole family.
     func move(_ cell: Cell, _ loaded: Loaded, _ round: inout RoundResult, _ seconds: Double) throws {
@@ -6,7 +8,7 @@ extension RoundRunner {
         let receiver = try receivingSubject()
         let end = nanosecondsNow() + UInt64(seconds * 1_000_000_000)
         repeat {
-            removeDirectory(path)
+            removeTree(path, itself: true)
             try makeDirectory(path)
             try receiver.createFamily(BenchFamily.incoming)
             let subject = loaded.subject
@@ -29,7 +31,7 @@ extension RoundRunner {
             try receiver.dropFamily(BenchFamily.incoming)
             while try receiver.reclaim() {}
         } while nanosecondsNow() < end
-        removeDirectory(path)
+        removeTree(path, itself: true)
         settle(secondsMax: 2)
     }
 
@@ -37,11 +39,11 @@ extension RoundRunner {
         let path = "\(directory)/checkpoint"
         let end = nanosecondsNow() + UInt64(seconds * 1_000_000_000)
         repeat {
-            removeDirectory(path)
+            removeTree(path, itself: true)
             try metered(&round, loaded.data.keys) { try loaded.subject.checkpoint(to: path) }
             round.userBytes += loaded.data.keys * loaded.data.recordBytes
         } while nanosecondsNow() < end
-        removeDirectory(path)
+        removeTree(path, itself: true)
     }
 
     private func metered(_ round: inout RoundResult, _ keys: Int, _ call: () throws -> Void) throws {

@@ -90,7 +90,7 @@ package final class RoundRunner {
         receiver = nil
         try loaded?.subject.close()
         loaded = nil
-        removeDirectory(directory)
+        removeTree(directory, itself: true)
     }
 
     /// The same cell and round is the same work for every subject.

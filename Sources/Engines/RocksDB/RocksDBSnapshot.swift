@@ -96,23 +96,6 @@
         }
     }
 
-    extension RocksSnapshot {
-        /// Runs `body` over a fresh iterator.
-        func withIterator(
-            _ family: FamilyID, fillsCache: Bool, _ body: (OpaquePointer) throws(EngineError) -> Void
-        ) throws(EngineError) {
-            let handle = try handle(family)
-            let options = rocksMade(rocksdb_readoptions_create())
-            defer { rocksdb_readoptions_destroy(options) }
-            rocksdb_readoptions_set_snapshot(options, snapshot)
-            rocksdb_readoptions_set_fill_cache(options, fillsCache ? 1 : 0)
-            rocksdb_readoptions_set_readahead_size(options, 1 << 20)
-            let iterator = rocksMade(rocksdb_create_iterator_cf(database.raw, options, handle.raw))
-            defer { rocksdb_iter_destroy(iterator) }
-            try body(iterator)
-        }
-    }
-
     private final class RocksCursor: Cursor {
         private let iterator: OpaquePointer
         private let options: OpaquePointer
@@ -140,11 +123,9 @@
             rocksdb_readoptions_set_snapshot(options, snapshot)
             // Without total order the iterator could skip what a bloom prefix hides; we use none, but say so.
             rocksdb_readoptions_set_total_order_seek(options, 1)
-            if lower.isEmpty, upper == nil {
-                // Of a whole family nothing is read again soon, and what others read stays in the cache.
-                rocksdb_readoptions_set_fill_cache(options, 0)
-                rocksdb_readoptions_set_readahead_size(options, 1 << 20)
-            }
+            // Of a family that is read to its end nothing is read again soon, and what others read stays in the cache.
+            if upper == nil { rocksdb_readoptions_set_fill_cache(options, 0) }
+            if upper == nil, lower.isEmpty { rocksdb_readoptions_set_readahead_size(options, 1 << 20) }
             iterator = rocksdb_create_iterator_cf(database.raw, options, family.raw)
             if reverse {
                 if let upper {

@@ -74,51 +74,24 @@
             _ family: FamilyID, from snapshot: any ReadSnapshot, options: OpaquePointer, to directory: String
         ) throws(EngineError) -> FamilyManifest {
             let tables = RocksTables(directory: directory, options: options) { (_) throws(EngineError) in }
-            let tally = try tally(family, in: snapshot) { (key, value) throws(EngineError) in
-                try tables.add(key: key, value: value)
+            var tally = FamilyTally()
+            var failure: EngineError?
+            try snapshot.scan(family) { key, value in
+                do throws(EngineError) {
+                    guard tally.add(key: key, value: value) else {
+                        throw .corruption(place: "\(family): keys out of order")
+                    }
+                    try tables.add(key: key, value: value)
+                } catch {
+                    failure = error
+                }
+                return failure == nil
             }
+            if let failure { throw failure }
             try tables.finishFile()
             var files: [FamilyManifest.File] = []
             for name in tables.names { files.append(try ExportFile.describe(name, in: directory)) }
             return tally.manifest(ChunkFormat.rocksdb, files)
-        }
-
-        /// Every record of the family, counted and hashed.
-        static func tally(
-            _ family: FamilyID, in snapshot: any ReadSnapshot,
-            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(EngineError) -> Void = { _, _ in }
-        ) throws(EngineError) -> FamilyTally {
-            guard let snapshot = snapshot as? RocksSnapshot else { throw .unsupported("another engine's snapshot") }
-            var tally = FamilyTally()
-            try snapshot.scanAll(family) { (key, value) throws(EngineError) in
-                guard tally.add(key: key, value: value) else {
-                    throw .corruption(place: "\(family): keys out of order")
-                }
-                try body(key, value)
-            }
-            return tally
-        }
-    }
-
-    extension RocksSnapshot {
-        /// Every record once, past the cache: what is read here is not read again soon.
-        func scanAll(
-            _ family: FamilyID, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(EngineError) -> Void
-        ) throws(EngineError) {
-            try withIterator(family, fillsCache: false) { (iterator) throws(EngineError) in
-                rocksdb_iter_seek_to_first(iterator)
-                var keyCount = 0
-                var valueCount = 0
-                while rocksdb_iter_valid(iterator) != 0 {
-                    let key = rocksdb_iter_key(iterator, &keyCount)
-                    let value = rocksdb_iter_value(iterator, &valueCount)
-                    try body(
-                        UnsafeRawBufferPointer(start: key, count: keyCount),
-                        UnsafeRawBufferPointer(start: value, count: valueCount))
-                    rocksdb_iter_next(iterator)
-                }
-                try rocksCall("reading \(family)") { rocksdb_iter_get_error(iterator, $0) }
-            }
         }
     }
 #endif

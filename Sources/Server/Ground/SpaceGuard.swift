@@ -59,7 +59,8 @@ package final class SpaceGuard: Sendable {
         min(max(pauseMin, (free - min(free, enough)) / fillBytes), pauseMax)
     }
 
-    func run() async {
+    /// - Parameter makeRoom: removes what can be done without.
+    func run(makeRoom: @Sendable () -> Void) async {
         var (round, pause) = (0, Self.pauseMin)
         while !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(Int64(pause)))
@@ -78,6 +79,7 @@ package final class SpaceGuard: Sendable {
                 pause = Self.pause(free: free, enough: enoughBytes)
                 continue
             }
+            makeRoom()
             // Files that don't shrink hold room for new rows all the same.
             let engine = engine
             let reusable = (try? await offload { try engine.statistics().reusableBytes }) ?? 0

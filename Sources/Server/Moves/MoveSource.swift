@@ -1,3 +1,4 @@
+internal import Bytes
 internal import Engines
 internal import Keyspace
 internal import Logging
@@ -158,6 +159,7 @@ final class MoveSource: Sendable {
                     .looked(
                         try SourceCall.Sight(shard, after: index, bytesMax: Self.changesBytesMax, in: reader))
                 }
+            case .scan(let shard) where call.hasTime: finding = .looked(try await scanFrozen(shard))
             case .scan(let shard):
                 finding = try await view(isLong: true) { reader in
                     .looked(try SourceCall.Sight(shard.shard, scannedUnder: shard.epoch, in: reader))
@@ -165,6 +167,21 @@ final class MoveSource: Sendable {
             }
             step = desk.withLock { call.heard(finding, &$0, now: HostClock.monotonic()) }
         }
+    }
+
+    /// Without hashes, if it isn't frozen.
+    private func scanFrozen(_ shard: ShardEpoch) async throws -> SourceCall.Sight {
+        let (node, rows) = (node, try await view { try $0.frozen(shard) })
+        var hashes = rows.map { _ in ShardHashes() }
+        if case .family(let family)? = rows {
+            hashes = try await offloadLong {
+                try node.noticingDamage { try node.pacer.hashes(of: family, in: node.engine, hasTime: true) }
+            }
+        }
+        // Afterwards: nothing is frozen twice under one epoch, so what still is has not changed.
+        var sight = try await view { try SourceCall.Sight(shard.shard, in: $0) }
+        sight.hashes = hashes
+        return sight
     }
 
     private func propose(_ command: GroupCommand) async throws -> SourceCall.Finding {
@@ -187,19 +204,41 @@ final class MoveSource: Sendable {
         return isLong ? try await offloadLong(look) : try await offload(look)
     }
 
-    /// Writes the family of a shard that is on the move, if it has any rows, into `directory/0`. With the index that this
-    /// replica has applied.
-    func export(
+    // MARK: - Exports
+
+    /// Of a shard that is on the move, from here or to here. Its header is the index of its source's log that it is as of.
+    func openExport(of shard: ShardEpoch, formats: [String]) async throws -> ExportOffer {
+        let isFrozen = try await view { try $0.frozen(shard) != nil }
+        let subject = ExportDesk.Subject(shard: shard, formats: formats, isFrozen: isFrozen)
+        return try await node.exports.open(subject, in: node.directory.staging) { [self] directory in
+            try node.noticingDamage { try export(shard, formats: formats, to: directory) }
+        }
+    }
+
+    /// Writes the shard's family, if it has any rows, into `directory/0`.
+    private func export(
         _ shard: ShardEpoch, formats: [String], to directory: String
-    ) throws -> (through: LogIndex, manifests: [FamilyManifest]) {
+    ) throws -> (header: [UInt8], manifests: [FamilyManifest]) {
         guard let host = node.host else { throw node.unavailable() }
         let snapshot = try node.engine.snapshot()
         defer { snapshot.close() }
-        guard let moving = try GroupReader(node.layout, in: snapshot).moving(shard) else { throw Self.notMoving(shard) }
-        guard case .family(let physical) = moving.rows else { return (moving.through, []) }
-        let manifest = try node.noticingDamage {
-            try host.export(physical, from: snapshot, formats: formats, to: "\(directory)/0")
+        let reader = GroupReader(node.layout, in: snapshot)
+        guard let copy = try reader.copy(of: shard, missing: host.status.waitsFor) else { throw Self.notMoving(shard) }
+        guard case .family(let family) = copy.rows else { return (bigEndianBytes(copy.through), []) }
+        let name = "an export of shard \(shard.shard)"
+        let promise = try node.promiseRoom(for: name, node.engine.statistics(of: family).bytes)
+        defer { withExtendedLifetime(promise) {} }
+        let watched = WatchedSnapshot(snapshot) { [space = node.space] () throws(EngineError) in
+            guard space.hasRoom else { throw .noSpace(place: directory) }
         }
-        return (moving.through, [manifest])
+        do throws(EngineError) {
+            let manifest = try host.export(family, from: watched, formats: formats, to: "\(directory)/0")
+            let sight = try SourceCall.Sight(shard, exportedAs: manifest.contentHash, in: reader)
+            desk.withLock { $0.learn(sight, of: shard) }
+            return (bigEndianBytes(copy.through), [manifest])
+        } catch {
+            guard case .noSpace = error else { throw error }
+            throw KvError(.noSpace, "its disk became nearly full while \(name) was written")
+        }
     }
 }

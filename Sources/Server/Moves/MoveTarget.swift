@@ -136,37 +136,79 @@ final class MoveTarget: Sendable {
         }
     }
 
+    /// The files of a shard, from the first group that gives them. Throws what the first one has said.
+    private func fetch(
+        _ shard: ShardEpoch, from holders: [SourceGroup], formats: [String], into directory: String,
+        _ progress: TransferProgress = TransferProgress()
+    ) async throws -> (ExportFetch.Fetched, from: GroupID) {
+        var first: MoveObstacle?
+        for holder in holders {
+            let fetch = ExportFetch(
+                ExportFetch.Order(party: holder.party, what: .shard(shard), formats: formats), from: holder.addresses,
+                of: "group \(holder.party.gid)", into: directory, liveness: node.calls.liveness, pacer: node.pacer,
+                space: node.space, progress: progress)
+            do { return (try await node.run(fetch), holder.party.gid) } catch let obstacle as MoveObstacle {
+                if obstacle.lacksRoom { throw obstacle }
+                first = first ?? obstacle
+            }
+        }
+        throw first ?? MoveObstacle(text: "nobody has shard \(shard.shard)")
+    }
+
+    /// Has the files of a frozen shard ready for members that are away, if that can be done (decision 0046).
+    func keep(_ order: StageOrder, for members: Int) async {
+        guard state.withLock({ $0.desk.beginKeeping(order.shard) }) else { return }
+        let (staging, source) = (node.directory.staging, SourceGroup(party: order.source, addresses: order.addresses))
+        do {
+            let directory = try staging.make("kept")
+            var isKept = false
+            defer { if !isKept { staging.remove(directory) } }
+            let (files, _) = try await fetch(
+                order.shard, from: [source], formats: [ChunkFormat.portable], into: directory)
+            guard order.isAll(files.manifests.first?.contentHash) else {
+                throw MoveObstacle(text: "what came isn't what was frozen")
+            }
+            let free = node.directory.freeBytes ?? .max
+            isKept = node.exports.keep(order.shard, files, at: directory, in: staging, for: members, free: free)
+            guard isKept else { throw MoveObstacle(text: "too much is kept for the room that is left") }
+            node.log.info("keeps the files of shard \(order.shard.shard) for members that are away")
+        } catch {
+            node.log.info("members that lack shard \(order.shard.shard) will need a snapshot: \(reason(of: error))")
+        }
+    }
+
     private func bring(
         _ call: StageCall, _ host: ReplicaHost<GroupMachine>, _ progress: TransferProgress
     ) async throws {
         let (order, staging) = (call.order, node.directory.staging)
         let directory = try staging.make("in")
         defer { staging.remove(directory) }
-        let fetch = ExportFetch(
-            ExportFetch.Order(party: order.source, what: .shard(order.shard), formats: host.formats),
-            from: order.addresses, of: "group \(order.source.gid)", into: directory, liveness: node.calls.liveness,
-            pacer: node.pacer, space: node.space, progress: progress)
-        let fetched = try await fetch.run()
+        let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
+        let (fetched, holder) = try await fetch(
+            order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: host.formats,
+            into: directory, progress)
         guard let through = fetched.header.withUnsafeBytes({ bigEndianNumber($0) }) else {
-            throw MoveObstacle(text: "group \(order.source.gid) doesn't say as of when its copy is")
+            throw MoveObstacle(text: "group \(holder) doesn't say as of when its copy is")
         }
         let (node, name, manifest) = (node, StagedShard.name(order.shard), fetched.manifests.first)
         defer { withExtendedLifetime(fetched.room) {} }
         try await offloadLong {
             guard let manifest else {
                 let note = StagedShard(hashes: ShardHashes(), sessions: 0, through: through).encoded
+                try host.discardStaged([name])
                 return try host.stage(name, StagedFamily(family: nil, note: note))
             }
             let family = try self.load(manifest, from: "\(directory)/0", host)
             do {
-                let snapshot = try node.engine.snapshot()
-                defer { snapshot.close() }
-                let found = try ShardRows.hashes(of: family, in: snapshot)
+                let found = try node.pacer.hashes(of: family, in: node.engine, hasTime: call.hasTime)
                 if let refusal = call.refusal(ofLoaded: found, sent: manifest.contentHash) {
                     throw self.alarming(refusal)
                 }
+                let snapshot = try node.engine.snapshot()
+                defer { snapshot.close() }
                 let sessions = try ShardRows.sessions(of: family, in: snapshot)
                 let note = StagedShard(hashes: found, sessions: sessions, through: through).encoded
+                try host.discardStaged([name])
                 try host.stage(name, StagedFamily(family: family, note: note))
             } catch {
                 host.discard([family])
@@ -174,7 +216,7 @@ final class MoveTarget: Sendable {
             }
         }
         node.log.info(
-            "copied shard \(order.shard.shard) from group \(order.source.gid)",
+            "copied shard \(order.shard.shard) from group \(holder)",
             metadata: [
                 "epoch": "\(order.shard.epoch)", "form": "\(manifest?.format ?? "none")", "as of": "\(through)",
             ])

@@ -122,6 +122,9 @@ final class ShardMover: Sendable {
             try await controllers.report(gid: own, addresses, membershipIndex: index, identity: identity)
             return .done
         case .fetch(let order): return .staged(isActivated: try await target.stage(order))
+        case .keep(let order, let members):
+            await target.keep(order, for: members)
+            return .done
         case .snapshot(_, let address, let term):
             let refusal = try await node.fetchSnapshot(from: address, cluster: node.clusterID, term: term)
             return refusal.map { .failed(.init($0)) } ?? .done

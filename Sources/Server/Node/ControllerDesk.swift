@@ -41,7 +41,7 @@ final class ControllerDesk: Sendable {
     func changed() { act { $0.changed() } }
 
     /// Returns when there may be a map above `newerThan` (`nil`: any), when the node doesn't lead, or at `until`.
-    func waitForMap(newerThan: UInt64?, until: Milliseconds) async {
+    func waitForMap(newerThan: UInt64?, until: Milliseconds, yields: Bool) async {
         let number = numbers.add(1, ordering: .relaxed).newValue
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -51,7 +51,7 @@ final class ControllerDesk: Sendable {
                     return false
                 }
                 if isGone { return continuation.resume() }
-                act { $0.wait(number, newerThan: newerThan, until: until, now: HostClock.monotonic()) }
+                act { $0.wait(number, newerThan: newerThan, until: until, yields: yields, now: HostClock.monotonic()) }
             }
         } onCancel: {
             let continuation = state.withLock { state -> CheckedContinuation<Void, Never>? in

@@ -55,12 +55,20 @@ extension Node: ReplicaTransport {
             order, from: [address], of: "the group", into: place, liveness: calls.liveness, pacer: pacer,
             space: space
         ) { self.isReceiving(turn) }
-        let fetched = try await fetch.run()
+        let fetched = try await run(fetch)
         defer { withExtendedLifetime(fetched.room) {} }
         let header = try SnapshotHeader(encoded: fetched.header)
         try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")
         return nil
+    }
+
+    /// What is kept for others gives way to the next try, if there is no room.
+    func run(_ fetch: ExportFetch) async throws -> ExportFetch.Fetched {
+        do { return try await fetch.run() } catch let obstacle as MoveObstacle where obstacle.lacksRoom {
+            exports.removeKept()
+            throw obstacle
+        }
     }
 
     static func forms(_ manifests: [FamilyManifest]) -> String {
@@ -71,11 +79,10 @@ extension Node: ReplicaTransport {
     // MARK: - Exports
 
     /// Makes files of what a receiver asks for.
-    /// - Parameter exportShard: writes a frozen shard's family, if it has any rows, into a directory's `0`; `nil` in a
-    ///   node that has no shards.
+    /// - Parameter openShard: does it for a shard.
     func openExport(
         _ question: ExportQuestion, of party: Party, formats: [String],
-        exportShard: (@Sendable (ShardEpoch, [String], String) throws -> (LogIndex, [FamilyManifest]))?
+        openShard: (ShardEpoch) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         guard let host else { throw unavailable() }
         try check(party)
@@ -94,15 +101,7 @@ extension Node: ReplicaTransport {
                 let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
                 return (made.header.encoded, made.manifests)
             }
-        case .shard(let shard):
-            guard let exportShard else { throw KvError(.failedPrecondition, "a controller node has no shards") }
-            let subject = ExportDesk.Subject(shard: shard, formats: formats)
-            return try await exports.open(subject, in: directory.staging) { [self] directory in
-                let promise = try promiseRoom(forShard: shard.shard)
-                defer { withExtendedLifetime(promise) {} }
-                let (through, manifests) = try exportShard(shard, formats, directory)
-                return (bigEndianBytes(through), manifests)
-            }
+        case .shard(let shard): return try await openShard(shard)
         case .copy(let fromLeader): return try await openCopy(fromLeader: fromLeader, of: host)
         }
     }
@@ -134,17 +133,6 @@ extension Node: ReplicaTransport {
         return export
     }
 
-    /// A shard's export lies on this node's disk until it has been read: called by whoever makes it, for all. Other shards' clients must not pay for it.
-    private func promiseRoom(forShard shard: ShardID) throws -> DiskRoom.Promise {
-        let snapshot = try engine.snapshot()
-        defer { snapshot.close() }
-        guard let family = try layout.family(ShardRecord.family(shard), in: snapshot) else {
-            return space.room.promise { _ in ((), 0) }.promise
-        }
-        let needed = try engine.statistics(of: family).bytes
-        return try promiseRoom(for: "an export of shard \(shard)", needed)
-    }
-
     /// A snapshot lies on this node's disk until it has been read. Whoever waits for it has no other way to catch up, so what
     /// the reserve could hold is tried on any disk.
     private func promiseRoomForSnapshot() throws -> DiskRoom.Promise {
@@ -173,9 +161,11 @@ extension Node: ReplicaTransport {
             for: "a copy", statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes))
     }
 
-    private func promiseRoom(for what: String, _ needed: UInt64) throws -> DiskRoom.Promise {
+    /// An export lies on this node's disk until it has been read. Clients must not pay for it.
+    func promiseRoom(for what: String, _ needed: UInt64) throws -> DiskRoom.Promise {
         try space.room.promise { room in
             guard needed <= room else {
+                exports.removeKept()
                 throw KvError(
                     .noSpace,
                     "\(what) takes about \(needed >> 20) MiB on its disk until it has been read, and \(room >> 20) MiB may be used"

@@ -103,12 +103,13 @@ final class Node<Machine: StateMachine>: Sendable {
         links = PeerLinks(gid: options.gid, ownAddress: options.address, log: log)
         let space = SpaceGuard(directory, engine, log: log)
         self.space = space
-        spaceTask = Task { await space.run() }
         let metrics = NodeMetrics()
         self.metrics = metrics
         let pacer = TransferPacer(limit: options.moveRate) { metrics.waits }
         self.pacer = pacer
-        exports = ExportDesk(pacer)
+        let exports = ExportDesk(pacer)
+        self.exports = exports
+        spaceTask = Task { await space.run(makeRoom: exports.removeKept) }
         pacerTask = Task { await pacer.run() }
     }
 

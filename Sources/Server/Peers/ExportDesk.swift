@@ -1,6 +1,5 @@
 internal import Engines
 internal import FoundationEssentials
-internal import GRPCCore
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -65,6 +64,27 @@ final class ExportDesk: Sendable {
         return try await task.value
     }
 
+    /// Takes over a directory with the files of a frozen shard, for members that are away. False: it is still the caller's.
+    func keep(
+        _ shard: ShardEpoch, _ fetched: ExportFetch.Fetched, at directory: String, in staging: StagingArea,
+        for members: Int, free: UInt64
+    ) -> Bool {
+        let (id, bytes) = (UInt64.random(in: 1...UInt64.max), fetched.manifests.first?.fileBytes ?? 0)
+        let export = Export(
+            staging: staging, directory: directory, header: fetched.header, manifests: fetched.manifests)
+        let isKept = state.withLock { state in
+            guard state.table.keep(shard, as: id, for: members, bytes: bytes, free: free, now: HostClock.monotonic())
+            else { return false }
+            state.exports[id] = export
+            return true
+        }
+        if isKept { expire(id) }
+        return isKept
+    }
+
+    /// Room is short.
+    func removeKept() { remove { $0.removeKept() } }
+
     private func make(_ id: UInt64, in staging: StagingArea, _ make: @escaping Make) async throws -> ExportOffer {
         var directory: String?
         do {
@@ -99,16 +119,17 @@ final class ExportDesk: Sendable {
         }
     }
 
+    /// The time of what is kept becomes shorter once it has been read.
     private func idleWait(_ id: UInt64) -> Milliseconds? {
         let now = HostClock.monotonic()
-        return state.withLock { $0.table.looksIdle(id, now: now) }.map { $0 - min($0, now) }
+        return state.withLock { $0.table.looksIdle(id, now: now) }.map { min($0 - min($0, now), ExportTable.idleMax) }
     }
 
-    private func removeIdle() {
-        let idle = state.withLock { state in
-            state.table.removeIdle(now: HostClock.monotonic()).compactMap { state.exports.removeValue(forKey: $0) }
-        }
-        for export in idle { export.staging.remove(export.directory) }
+    private func removeIdle() { remove { $0.removeIdle(now: HostClock.monotonic()) } }
+
+    private func remove(_ choose: (inout ExportTable) -> [UInt64]) {
+        let gone = state.withLock { state in choose(&state.table).compactMap { state.exports.removeValue(forKey: $0) } }
+        for export in gone { export.staging.remove(export.directory) }
     }
 
     /// A part of one file of an export.
@@ -153,14 +174,7 @@ final class ExportDesk: Sendable {
         }
     }
 
-    func close(_ id: UInt64) {
-        let last = state.withLock { state in
-            state.table.close(id) ? state.exports.removeValue(forKey: id) : nil
-        }
-        if let export = last {
-            export.staging.remove(export.directory)
-        }
-    }
+    func close(_ id: UInt64) { remove { $0.close(id) ? [id] : [] } }
 }
 
 /// An export that lies ready, and what its receiver needs to know of it.

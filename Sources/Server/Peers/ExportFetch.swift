@@ -108,7 +108,9 @@ final class ExportFetch: Sendable {
                 switch step {
                 case .done(let header, let manifests):
                     return Fetched(header: header, manifests: manifests, room: state.withLock { $0.promise })
-                case .failed(let sentence): throw MoveObstacle(text: sentence)
+                case .failed(let sentence):
+                    throw MoveObstacle(
+                        text: sentence, lacksRoom: state.withLock { $0.plan.lacksRoom } || !space.hasRoom)
                 case .arrange(let families, let keeping): try arrange(families, keeping)
                 default: carryOut(step)
                 }

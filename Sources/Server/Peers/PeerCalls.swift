@@ -27,6 +27,8 @@ struct Identified: Sendable {
 /// values, and what fails carries a `KvError` if somebody who knows Flotilla has answered.
 struct PeerCalls: Sendable {
     private static let changesTimeout: Duration = .seconds(5)
+    /// A source may have to read the whole shard. One that falls silent is given up in seconds.
+    private static let sourceTimeout: Duration = .seconds(600)
     private static let handOverTimeout: Duration = .seconds(1)
 
     private let connections = ConnectionPool()
@@ -206,6 +208,7 @@ struct PeerCalls: Sendable {
         request.fromIdentity = Data(order.source.identity)
         request.addresses = order.addresses
         switch order.goal {
+        case .kept: throw KvError(.internal, "a member asks for what is kept by itself")
         case .through(let index): request.through = index
         case .all(let hashes):
             request.userHash = hashes.user.description
@@ -226,12 +229,12 @@ struct PeerCalls: Sendable {
     }
 
     private func ask<Result: Sendable>(
-        _ source: inout SourceGroup, timeout: Duration = .seconds(30),
+        _ source: inout SourceGroup,
         _ body: @escaping @Sendable (Flotilla_V1_Peer.Client<Connection.Transport>, CallOptions) async throws -> Result
     ) async throws -> Result {
         let caller = LeaderCaller(connections: connections)
         let (addresses, leader) = (source.addresses, source.leader)
-        let answer = try await caller.call(addresses, first: leader, timeout: timeout) { client, options in
+        let answer = try await caller.call(addresses, first: leader, timeout: Self.sourceTimeout) { client, options in
             try await body(Flotilla_V1_Peer.Client(wrapping: client), options)
         }
         source.leader = answer.address
@@ -250,6 +253,8 @@ extension Flotilla_V1_ShardEpoch {
 /// Why a step of a move or a transfer couldn't be taken now.
 struct MoveObstacle: Error, CustomStringConvertible {
     var text: String
+    /// It is this node's disk, whoever is asked.
+    var lacksRoom = false
     var description: String { text }
 }
 

@@ -1,3 +1,4 @@
+internal import Engines
 internal import RaftHost
 internal import RaftLog
 internal import Sharding
@@ -48,6 +49,26 @@ final class TransferPacer: Sendable {
         guard isDue else { return }
         let waits = waits()
         state.withLock { $0.pace.look(requests: waits.requests, syncs: waits.syncs, now: now) }
+    }
+
+    private var isShared: Bool {
+        look()
+        return state.withLock { $0.pace.isShared }
+    }
+
+    /// The fingerprints of a family that nobody changes. On a thread that may wait.
+    ///
+    /// - Parameter hasTime: it rests between slices, while others use the node.
+    func hashes(of family: FamilyID, in engine: any StorageEngine, hasTime: Bool) throws(EngineError) -> ShardHashes {
+        var scan = ShardScan(family)
+        while !scan.isOver {
+            try SliceRest.follow(if: hasTime && isShared) { () throws(EngineError) in
+                let snapshot = try engine.snapshot()
+                defer { snapshot.close() }
+                try scan.readSlice(in: snapshot)
+            }
+        }
+        return scan.hashes
     }
 
     /// So many bytes have gone through. Returns when the next ones may.

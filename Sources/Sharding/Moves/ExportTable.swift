@@ -15,13 +15,20 @@ public struct ExportTable: Sendable {
     public static let openMax = 8
     /// One that nobody has read for so long goes.
     public static let idleMax: Milliseconds = 60_000
+    /// What is kept for members that are away (decision 0046): for how long, how many, and how many times their bytes must be free.
+    public static let keptIdleMax: Milliseconds = 600_000
+    private static let keptMax = 256
+    private static let freeFactor: UInt64 = 4
 
     /// What several receivers may ask for, and get one export of.
     public struct Subject: Sendable, Hashable {
         public var shard: ShardEpoch
         public var formats: [String]
+        /// Who asks after the freeze gets all of it, whoever still reads what was made before.
+        public var isFrozen: Bool
 
-        public init(shard: ShardEpoch, formats: [String]) {
+        public init(shard: ShardEpoch, formats: [String], isFrozen: Bool = false) {
+            self.isFrozen = isFrozen
             self.shard = shard
             self.formats = formats
         }
@@ -46,7 +53,10 @@ public struct ExportTable: Sendable {
         /// Streams that read from it.
         var readers = 0
         var usedAt: Milliseconds
+        /// Its holders are counted before they come. It stays a little beyond the last, who may have broken off.
+        var kept: (shard: ShardEpoch, bytes: UInt64)?
 
+        var idleMax: Milliseconds { kept == nil || holders <= 0 ? ExportTable.idleMax : keptIdleMax }
         var isIdle: Bool { isMade && readers == 0 }
     }
 
@@ -56,15 +66,45 @@ public struct ExportTable: Sendable {
 
     /// - Parameter subject: what it is of, if others may have it too.
     public mutating func open(_ subject: Subject?, as number: UInt64, now: Milliseconds) -> Seat {
+        if let subject, let number = kept(subject.shard) {
+            exports[number]?.usedAt = now
+            return .ready(number)
+        }
         if let subject, let (shared, export) = exports.first(where: { $0.value.subject == subject }) {
             // Counted now: the first one may have closed it before this one hears that it is there.
             exports[shared]?.holders += 1
             exports[shared]?.usedAt = now
             return export.isMade ? .ready(shared) : .wait(shared)
         }
-        guard exports.count < Self.openMax, exports[number] == nil else { return .full }
+        guard exports.values.count(where: { $0.kept == nil }) < Self.openMax, exports[number] == nil else {
+            return .full
+        }
         exports[number] = Export(subject: subject, usedAt: now)
         return .make
+    }
+
+    /// The number under which a shard's files are kept.
+    public func kept(_ shard: ShardEpoch) -> UInt64? { exports.first { $0.value.kept?.shard == shard }?.key }
+
+    /// Takes over the files of a frozen shard, in a form that all engines take. False: they aren't wanted.
+    ///
+    /// - Parameter free: bytes of the disk, with the files on it.
+    public mutating func keep(
+        _ shard: ShardEpoch, as number: UInt64, for members: Int, bytes: UInt64, free: UInt64, now: Milliseconds
+    ) -> Bool {
+        let sizes = exports.values.compactMap { $0.kept?.bytes }
+        guard kept(shard) == nil, exports[number] == nil, sizes.count < Self.keptMax,
+            sizes.reduce(bytes, +) <= free / Self.freeFactor
+        else { return false }
+        exports[number] = Export(isMade: true, holders: members, usedAt: now, kept: (shard, bytes))
+        return true
+    }
+
+    /// Room is short: what is kept goes.
+    public mutating func removeKept() -> [UInt64] {
+        let kept = exports.filter { $0.value.kept != nil }.keys.sorted()
+        for number in kept { exports[number] = nil }
+        return kept
     }
 
     public mutating func made(_ number: UInt64, now: Milliseconds) {
@@ -94,14 +134,14 @@ public struct ExportTable: Sendable {
     public mutating func close(_ number: UInt64) -> Bool {
         guard let export = exports[number], export.isMade else { return false }
         exports[number]?.holders -= 1
-        guard export.holders == 1 else { return false }
+        guard export.holders == 1, export.kept == nil else { return false }
         exports[number] = nil
         return true
     }
 
     /// Exports that nobody has read for too long, whose files go.
     public mutating func removeIdle(now: Milliseconds) -> [UInt64] {
-        let idle = exports.filter { $0.value.isIdle && now > $0.value.usedAt + Self.idleMax }.keys.sorted()
+        let idle = exports.filter { $0.value.isIdle && now > $0.value.usedAt + $0.value.idleMax }.keys.sorted()
         for number in idle { exports[number] = nil }
         return idle
     }
@@ -109,6 +149,6 @@ public struct ExportTable: Sendable {
     /// When to look again whether it is idle; `nil`: it has gone.
     public func looksIdle(_ number: UInt64, now: Milliseconds) -> Milliseconds? {
         guard let export = exports[number] else { return nil }
-        return (export.isIdle ? export.usedAt : now) + Self.idleMax + 1
+        return (export.isIdle ? export.usedAt : now) + export.idleMax + 1
     }
 }

@@ -2,7 +2,8 @@ internal import Keyspace
 internal import RaftLog
 
 /// What a replica does that lacks a shard which its log has mapped. As long as the source has it, it is fetched from
-/// there; after that whoever has applied the activation has a snapshot.
+/// there; after that from whoever of the own group keeps its files (decision 0046). Failing that, whoever has applied the activation
+/// has a snapshot.
 struct MissingShard: Sendable {
     let shard: ShardEpoch
     private var source: SourceGroup?
@@ -10,9 +11,15 @@ struct MissingShard: Sendable {
     /// Where a snapshot may be, in the order in which it is asked for.
     private var places: [Place]
     private let term: Term
+    private let own: Party
+    /// How often the own group was asked for the files, in this try and in earlier ones.
+    private var fellowTries: Int
+
+    /// The first may come before they are there, by a map that is old. What is kept may be of no use, and so there is an end.
+    private static let fellowTriesMax = 2
 
     private struct Place { var id: ReplicaID, address: String }
-    private enum Phase { case begun, findingSource, freezing, fetching, copying(ReplicaID) }
+    private enum Phase { case begun, findingSource, freezing, fetching, fetchingKept, copying(ReplicaID) }
 
     enum Step {
         case ask(MoveQuestion, MoveNote?)
@@ -20,10 +27,17 @@ struct MissingShard: Sendable {
         case over(MoveNote?)
     }
 
-    /// - Parameter source: of the move, if the map still has it.
-    init(_ shard: ShardEpoch, from source: SourceGroup?, _ standing: MoveDriver.Standing) {
+    /// - Parameters:
+    ///   - source: of the move, if the map still has it.
+    ///   - earlier: the last try, for whichever shard.
+    init(
+        _ shard: ShardEpoch, from source: SourceGroup?, to own: Party, _ standing: MoveDriver.Standing,
+        after earlier: MissingShard?
+    ) {
         self.shard = shard
         self.source = source
+        self.own = own
+        fellowTries = earlier?.shard == shard ? earlier?.fellowTries ?? 0 : 0
         term = standing.term
         // The members known here are those before the entry that waits: all of them may have left since. Whoever brings the
         // log to this replica is the leader of those who are there now, wherever it is. The others are asked too: with a
@@ -37,7 +51,7 @@ struct MissingShard: Sendable {
     }
 
     mutating func begin() -> Step {
-        guard let source else { return copy(nil) }
+        guard let source else { return askFellows(nil) }
         phase = .findingSource
         return .ask(.leader(of: source.party.gid, at: source.addresses), nil)
     }
@@ -45,13 +59,13 @@ struct MissingShard: Sendable {
     mutating func heard(_ answer: MoveAnswer) -> Step {
         switch (phase, answer) {
         case (.findingSource, .leader(let leader)):
-            guard var source else { return copy(nil) }
+            guard var source else { return askFellows(nil) }
             source.leader = leader
             self.source = source
             phase = .freezing
             return .ask(.freeze(shard, at: source), nil)
         case (.freezing, .frozen(let frozen, let leader)):
-            guard var source else { return copy(nil) }
+            guard var source else { return askFellows(nil) }
             source.leader = leader ?? source.leader
             self.source = source
             phase = .fetching
@@ -60,10 +74,23 @@ struct MissingShard: Sendable {
             return .ask(.fetch(order), nil)
         case (.fetching, .staged), (.copying, .done): return .over(nil)
         // The leader's order to stage it is being carried out: a snapshot of the whole group is not needed yet.
-        case (.fetching, .failed(let failure)) where failure.isBusy: return .over(nil)
+        case (.fetching, _) where answer.failure.isBusy, (.fetchingKept, _) where answer.failure.isBusy:
+            return .over(nil)
+        case (.fetchingKept, _):
+            fellowTries += 1
+            if case .failed = answer, fellowTries == Self.fellowTriesMax {
+                return copy(.notAtSource(shard, own.gid, answer.failure))
+            }
+            return .over(nil)
         case (.copying(let id), _): return copy(.noSnapshot(id, answer.failure))
-        default: return copy(source.map { .notAtSource(shard, $0.party.gid, answer.failure) })
+        default: return askFellows(source.map { .notAtSource(shard, $0.party.gid, answer.failure) })
         }
+    }
+
+    private mutating func askFellows(_ note: MoveNote?) -> Step {
+        guard fellowTries < Self.fellowTriesMax else { return copy(note) }
+        phase = .fetchingKept
+        return .ask(.fetch(StageOrder(shard: shard, goal: .kept, source: own, addresses: places.map(\.address))), note)
     }
 
     private mutating func copy(_ note: MoveNote?) -> Step {

@@ -34,21 +34,6 @@ public struct MoveDriver: Sendable {
     /// A group that can't bring a shard home for so long has the move ended, if the shard isn't frozen for it.
     public static let patienceDefault: Milliseconds = 600_000
 
-    /// A question with its number.
-    public struct Ask: Sendable, Equatable {
-        public var id: UInt64
-        public var question: MoveQuestion
-    }
-
-    public struct Effects: Sendable, Equatable {
-        public var asks: [Ask] = []
-        public var notes: [MoveNote] = []
-        /// A newer map of this cluster has come.
-        public var map: ShardMap?
-        /// In a leader: whether the map knows this group by its own founders, or by others (then it must not serve).
-        public var isKnown: Bool?
-    }
-
     private enum Owner: Hashable {
         case map, records, upkeep, group, missing, sessions, sweep, endings, target(GroupID)
         case move(ShardEpoch, UInt64)
@@ -97,7 +82,7 @@ public struct MoveDriver: Sendable {
     /// Shards that have gone from here, and the map gives back: said once.
     private var gone: Set<ShardEpoch> = []
     private var missing: MissingShard?
-    private var missingTried: String?
+    private var missingTried: MissingShard?
     private var missingAt: Milliseconds = 0
     private var sweepAt: Milliseconds
     private var sessionsAt: Milliseconds
@@ -128,7 +113,9 @@ public struct MoveDriver: Sendable {
     public mutating func observe(_ standing: Standing) {
         if standing.leads != self.standing.leads || standing.term != self.standing.term { forgetLeadership() }
         // Something else is lacking. (Whatever is staged here lets the same entry be tried again: no news.)
-        if let name = standing.waitsFor, name != missingTried, missing == nil { missingAt = 0 }
+        if let name = standing.waitsFor, StagedShard.shard(ofName: name) != missingTried?.shard, missing == nil {
+            missingAt = 0
+        }
         self.standing = standing
     }
 
@@ -561,8 +548,8 @@ public struct MoveDriver: Sendable {
         {
             from = source(move.from, group)
         }
-        missingTried = name
-        var begun = MissingShard(shard, from: from, standing)
+        let party = Party(clusterID: clusterID, gid: own, identity: standing.identity)
+        var begun = MissingShard(shard, from: from, to: party, standing, after: missingTried)
         let step = begun.begin()
         missing = begun
         take(step, now)
@@ -575,7 +562,7 @@ public struct MoveDriver: Sendable {
             ask(question, .missing, now)
         case .over(let note):
             if let note { effects.notes.append(note) }
-            missing = nil
+            missingTried = missing.take()
             // A snapshot that doesn't reach beyond the entry comes to nothing: not again at once.
             missingAt = now + Self.restAfterFailure
         }

@@ -33,6 +33,8 @@ public enum MoveQuestion: Sendable, Equatable {
     case reportGroup(addresses: [String], membershipIndex: LogIndex, identity: [UInt8])
     /// Stage a shard on this replica: `staged`.
     case fetch(StageOrder)
+    /// Fetch the files of a frozen shard, and keep them for so many members that are away. Whatever comes of it.
+    case keep(StageOrder, for: Int)
     /// Fetch and install a snapshot of another node of the own group, at an address: `done`.
     case snapshot(from: ReplicaID, at: String, term: Term)
     /// Whether a session or a key is due to end by now, in the leader: `sessionIsDue`.
@@ -52,7 +54,7 @@ public enum MoveQuestion: Sendable, Equatable {
         case .prepare, .freeze, .collect: 600_000
         // A copy of a whole shard or group, which ends by itself when its sender or its receiver falls silent: whoever asked
         // must hear how. And two sweeps at once would drop one family twice.
-        case .stage, .fetch, .snapshot, .sweep: 86_400_000
+        case .stage, .fetch, .keep, .snapshot, .sweep: 86_400_000
         }
     }
 }

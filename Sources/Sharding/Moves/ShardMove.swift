@@ -7,7 +7,7 @@ internal import RaftLog
 ///
 ///     findingSource ─> lookingUp ─┬─> expecting ─> preparing <─> copying,  then freezing ─> staging ─┬─> activating ─┐
 ///                                 │                                                    └─> rejecting ──> lookingUp
-///                                 ├─> reportingActivation ─> awaitingActivation ─> collecting ─> reportingEnd
+///                                 ├─> reportingActivation ─> awaitingActivation ─> (keeping) ─> collecting ─> reportingEnd
 ///                                 ├─> rejecting ──> lookingUp                         if the move is to end
 ///                                 └─> reportingRejection ──────────────────────────> collecting
 ///
@@ -17,7 +17,7 @@ internal import RaftLog
 /// and the source serves on.
 ///
 /// The decision is the log's. The source's copy is collected only after it: once a quorum has mapped the shard, since
-/// until then that copy is what a member that lacks it falls back on.
+/// until then that copy is what a member that lacks it falls back on. For those that are away the leader keeps its files.
 struct ShardMove: Sendable {
     let shard: ShardEpoch
     /// Who leads the target.
@@ -43,6 +43,7 @@ struct ShardMove: Sendable {
         case activating(ShardHashes)
         case reportingActivation(ShardHashes)
         case awaitingActivation(ShardHashes, ActivationRound)
+        case keeping(ShardHashes)
         case reportingRejection
         case collecting(ShardDecision)
         case reportingEnd(ShardDecision)
@@ -95,7 +96,7 @@ struct ShardMove: Sendable {
         case .preparing(let copy), .copying(let copy, _): copy.rounds > 1 ? .following : .copying
         case .freezing, .staging, .activating: .deciding
         case .rejecting, .reportingRejection, .collecting(.rejected), .reportingEnd(.rejected): .ending
-        case .reportingActivation, .awaitingActivation, .collecting(.activated), .reportingEnd(.activated):
+        case .reportingActivation, .awaitingActivation, .keeping, .collecting(.activated), .reportingEnd(.activated):
             .collecting
         }
     }
@@ -117,7 +118,7 @@ struct ShardMove: Sendable {
     /// The target's log has activated the shard, and its members have been asked who has applied that.
     private var isActivated: Bool {
         switch phase {
-        case .reportingActivation, .awaitingActivation: true
+        case .reportingActivation, .awaitingActivation, .keeping: true
         default: false
         }
     }
@@ -177,6 +178,8 @@ struct ShardMove: Sendable {
         case (.rejecting, .done): return lookUp(afterActivation: true)
         case (.reportingActivation(let hashes), .done):
             return afterActivation(hashes, ActivationRound(now: now), membership, now: now)
+        // Without the files they get a snapshot.
+        case (.keeping(let hashes), _): return collect(.activated(hashes))
         case (.reportingRejection, .done): return collect(.rejected)
         case (.collecting(let decision), .done):
             phase = .reportingEnd(decision)
@@ -220,7 +223,7 @@ struct ShardMove: Sendable {
         case .activating: times.note(.staged, now: now)
         case .reportingActivation: times.note(.activated, now: now)
         case .awaitingActivation: times.note(.told, now: now)
-        case .collecting(.activated): times.note(.applied, now: now)
+        case .keeping, .collecting(.activated): times.note(.applied, now: now)
         case .reportingEnd(.activated): times.note(.collected, now: now)
         default: break
         }
@@ -314,6 +317,9 @@ struct ShardMove: Sendable {
             return reject()
         case .enough:
             if plant == .collectsBeforeActivation { return collect(.activated(frozen.hashes)) }
+            invariant(
+                plant != nil || round.staged.count { $0.standing == .voter } >= round.membership.quorum,
+                "\(shard) is to be activated, and only \(round.staged.map(\.id)) of \(round.membership.voters) have it")
             phase = .activating(frozen.hashes)
             let activation = Activation(
                 hashes: frozen.hashes, logTime: frozen.logTime, shardCount: shardCount,
@@ -327,7 +333,11 @@ struct ShardMove: Sendable {
     ) -> Step {
         var round = round
         switch round.verdict(in: membership, now: now) {
-        case .enough: return collect(.activated(hashes))
+        case .enough:
+            let lacking = round.lacking(in: membership)
+            guard lacking > 0 else { return collect(.activated(hashes)) }
+            phase = .keeping(hashes)
+            return .ask([.keep(order(.all(hashes)), for: lacking)])
         case .tooFew:
             return .obstacle("too few members have applied the activation of shard \(shard.shard)")
         case .open:

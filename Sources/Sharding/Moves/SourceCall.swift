@@ -48,6 +48,13 @@ public struct SourceCall: Sendable {
             if let epoch, record?.isMoving(under: epoch) == true { hashes = try reader.hashes(shard) }
         }
 
+        /// Of the view that an export was made of, which has read every row already.
+        public init(_ shard: ShardEpoch, exportedAs contentHash: String, in reader: GroupReader) throws(EngineError) {
+            try self.init(shard.shard, in: reader)
+            guard record?.isMoving(under: shard.epoch) == true, let sum = ContentHash(contentHash) else { return }
+            hashes = try reader.hashes(shard.shard, ofAll: sum)
+        }
+
         /// - Parameter bytesMax: of the changes, about.
         public init(
             _ shard: ShardEpoch, after index: LogIndex, bytesMax: Int, in reader: GroupReader
@@ -57,7 +64,7 @@ public struct SourceCall: Sendable {
         }
 
         /// As the shard was when its changes began to be noted.
-        fileprivate func hashesBefore(_ epoch: UInt64) -> ShardHashes? {
+        func hashesBefore(_ epoch: UInt64) -> ShardHashes? {
             guard var before = hashes, let record, record.isMoving(under: epoch) else { return nil }
             before.remove(record.changed(under: epoch))
             return before
@@ -116,6 +123,9 @@ public struct SourceCall: Sendable {
         return first
     }
 
+    /// Its scan is of a shard that is frozen, and served elsewhere: nobody waits for it.
+    public var hasTime: Bool { if case .comparing = phase { true } else { false } }
+
     /// Once it is done: the shard that is served here again.
     public var thawed: ShardEpoch? {
         if case .thawing = phase { return shard }
@@ -160,7 +170,7 @@ public struct SourceCall: Sendable {
             return index.map { .lookBack(shard, after: $0) } ?? .look(shard.shard)
         case (.timing(let index), .looked(let sight)):
             guard let record = sight.record, case .frozen(_, shard.epoch) = record.state else { return notFrozen }
-            if let before = sight.hashesBefore(shard.epoch) { desk.keep(before, of: shard) }
+            desk.learn(sight, of: shard)
             guard var hashes = desk.hashes(shard) else { return .scan(shard) }
             hashes.add(record.changed(under: shard.epoch))
             var frozen = FrozenShard(

@@ -21,6 +21,11 @@ public struct SourceDesk: Sendable {
         hashes[shard.shard] = (shard.epoch, found)
     }
 
+    /// Spares a later scan, if the sight has hashes.
+    public mutating func learn(_ sight: SourceCall.Sight, of shard: ShardEpoch) {
+        if let before = sight.hashesBefore(shard.epoch) { keep(before, of: shard) }
+    }
+
     mutating func forget(_ shard: ShardEpoch) {
         if hashes[shard.shard]?.epoch == shard.epoch { hashes[shard.shard] = nil }
         brake.release(shard.shard)

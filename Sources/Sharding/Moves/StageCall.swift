@@ -20,7 +20,7 @@ public struct StageCall: Sendable {
     public enum Step: Sendable, Equatable {
         /// Say what is known: `heard`.
         case look
-        /// It is the caller's turn to fetch a copy. Then `end` must be said, whatever comes of it.
+        /// It is the caller's turn to fetch a copy, which takes the place of any other. Then `end` must be said, whatever comes of it.
         case fetch
         /// It is the caller's turn to ask a source for what has changed after the index, which answers with `changed`.
         case follow(after: LogIndex)
@@ -43,16 +43,20 @@ public struct StageCall: Sendable {
     /// The source has said that nothing more will follow.
     private var isComplete = false
     private var hasTriedLast = false
+    private var hasFetched = false
 
     public init(_ order: StageOrder) { self.order = order }
 
     private var shard: ShardEpoch { order.shard }
 
+    /// The source serves the shard: nobody waits for this copy.
+    public var hasTime: Bool { if case .through = order.goal { true } else { false } }
+
     public mutating func heard(_ known: Known, _ desk: inout TargetDesk) -> Step {
         switch known {
         case .activated: return .activated
         case .rejected: return .refused(KvError(.failedPrecondition, "the move was rejected"))
-        case .staged(let staged):
+        case .staged(let staged) where order.goal != .kept || hasFetched:
             if order.goal.isMet(by: staged) { return .staged }
             if isComplete {
                 // A source that is frozen has nothing more, however far its log has come since.
@@ -71,9 +75,10 @@ public struct StageCall: Sendable {
                 if last.page.checksum == last.checksum { return changed(last.page) }
             }
             return .follow(after: staged.through)
-        case .absent:
+        case .absent, .staged:
             // What is frozen waits for no place.
-            if hasTurn, case .through = order.goal, !desk.beginCopy(shard) { return isBeingFetched }
+            if hasTurn, hasTime, !desk.beginCopy(shard) { return isBeingFetched }
+            hasFetched = hasTurn
             if hasTurn { return .fetch }
             guard takeTurn(&desk) else { return isBeingFetched }
             // It may have come between the look and the turn.
@@ -121,12 +126,11 @@ public struct StageCall: Sendable {
     /// What is wrong with what was loaded, by its manifest's content hash (`nil`: nothing was sent). Read back: what is here is
     /// what will be served.
     public func refusal(ofLoaded found: ShardHashes, sent contentHash: String?) -> KvError? {
-        var sum = found.user
-        sum.add(found.session)
-        guard sum.description != contentHash ?? ContentHash().description, plant != .skipsHashes else { return nil }
+        guard !found.areThose(of: contentHash), plant != .skipsHashes else { return nil }
         return KvError(
             .copyDiffers,
-            "shard \(shard.shard) reads as \(sum), and group \(order.source.gid) sent \(contentHash ?? "nothing")")
+            "shard \(shard.shard) reads as \(found.sum), and group \(order.source.gid) sent \(contentHash ?? "nothing")"
+        )
     }
 
     /// What is wrong with a page that has come.

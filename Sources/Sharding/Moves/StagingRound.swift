@@ -122,7 +122,7 @@ struct StagingRound: Sendable {
 /// The members of a target group are asked whether they have applied an activation, until a quorum has.
 ///
 /// The others are waited for as long as they come along: the source's copy goes afterwards, and whoever lacks the shard then
-/// needs a snapshot of the whole group.
+/// has to begin anew.
 struct ActivationRound: Sendable {
     /// A member that has staged the shard and not yet applied the entry hears of its commit with the next message.
     private static let pause: Milliseconds = 50
@@ -167,6 +167,11 @@ struct ActivationRound: Sendable {
             return words[life] != .failed && now < quorumAt + (isFetching ? Self.fetchPatience : Self.patience)
         }
         return comesAlong ? .open : .enough
+    }
+
+    /// Members that haven't said that they have the shard.
+    func lacking(in membership: Membership) -> Int {
+        membership.members.map(\.incarnation).count { !activated.contains($0) && words[$0] != .hasIt }
     }
 
     /// Whom to ask now.

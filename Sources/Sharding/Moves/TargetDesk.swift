@@ -10,7 +10,15 @@ public struct TargetDesk: Sendable {
     /// Those of them of which a whole copy is fetched. To follow changes nobody waits for a place: the shard may be frozen.
     private var copying: Set<ShardEpoch> = []
 
+    /// The last move of each shard whose files were to be kept.
+    private var kept: [ShardID: UInt64] = [:]
+
     public init() {}
+
+    /// Whether to fetch files for members that are away: once, however often the end of a move is tried.
+    public mutating func beginKeeping(_ shard: ShardEpoch) -> Bool {
+        kept.updateValue(shard.epoch, forKey: shard.shard) != shard.epoch
+    }
 
     mutating func take(_ shard: ShardEpoch) -> Bool { fetching.insert(shard).inserted }
 

@@ -24,13 +24,16 @@ public struct TransferPace: Sendable {
         private var last: DurationHistogram?
         /// What the quantile was lately while nothing was transferred, in nanoseconds.
         private var usual: Double?
+        /// Enough have waited since the last look to judge by.
+        private(set) var isWaitedFor = false
 
         /// Whether it takes too long since the last look.
         mutating func isSlow(_ total: DurationHistogram, isBusy: Bool) -> Bool {
             defer { last = total }
             guard let last else { return false }
             let since = total.since(last)
-            guard since.count >= countMin, let now = since.quantile(quantile) else { return false }
+            isWaitedFor = since.count >= countMin
+            guard isWaitedFor, let now = since.quantile(quantile) else { return false }
             guard isBusy, let usual else {
                 // Of a node that was never quiet the first look must do.
                 self.usual = usual.map { $0 * 0.8 + now * 0.2 } ?? now
@@ -56,6 +59,9 @@ public struct TransferPace: Sendable {
 
     /// - Parameter limit: bytes a second; `nil`: only what others feel counts.
     public init(limit: UInt64? = nil) { self.limit = limit.map { max(1, $0) } }
+
+    /// Others used the node at the last look: scans rest between their slices.
+    public var isShared: Bool { requests.isWaitedFor || syncs.isWaitedFor }
 
     /// A look at what the node has counted since it began: how long its clients waited, and its log for the disk.
     public mutating func look(requests: DurationHistogram, syncs: DurationHistogram, now: Milliseconds) {

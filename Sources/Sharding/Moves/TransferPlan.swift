@@ -115,6 +115,8 @@ public struct TransferPlan: Sendable {
     public private(set) var total: UInt64 = 0
     /// What this disk needs from now on, for files and for what is made of them. 0: nothing is being fetched.
     public private(set) var roomNeeded: UInt64 = 0
+    /// An offer was refused for want of room on this disk.
+    public private(set) var lacksRoom = false
 
     /// - Parameters:
     ///   - addresses: of those who have it, in the order in which they are asked.
@@ -190,7 +192,7 @@ public struct TransferPlan: Sendable {
         roomNeeded = neededHere == .max ? .max : neededHere - copied
         guard roomNeeded <= room, roomNeeded < .max else {
             let missing = roomNeeded >> 20
-            roomNeeded = 0
+            (roomNeeded, lacksRoom) = (0, true)
             return [.close(address: address, export: offer.export)]
                 + next(
                     "\(needed >> 20) MiB are to come, which takes \(missing) MiB, and \(room >> 20) MiB are free", now)

@@ -54,6 +54,8 @@ public struct ControllerCore: Sendable {
     public static let waitMax: Milliseconds = 60_000
     /// Who waits, beyond which the next is sent to look for itself at once.
     public static let waitersMax = 4_096
+    /// The same for clients, who can do without: each holds a connection and memory that the cluster's own nodes need.
+    public static let yieldingMax = 256
     /// While log time has passed and a hold goes on nevertheless: the group's clock is a quorum's.
     private static let holdRest: Milliseconds = 1_000
 
@@ -147,10 +149,10 @@ public struct ControllerCore: Sendable {
     /// Somebody waits, under a number of its own, for a map above `newerThan` (`nil`: for any): it is released when there is
     /// one, when the node leads no more, or when the time is up.
     public mutating func wait(
-        _ number: UInt64, newerThan: UInt64?, until: Milliseconds, now: Milliseconds
+        _ number: UInt64, newerThan: UInt64?, until: Milliseconds, yields: Bool = false, now: Milliseconds
     ) -> [Step] {
         let isNews = sight?.number.map { number in newerThan.map { number > $0 } ?? true } ?? false
-        if !leads || isNews || until <= now || waiters.count >= Self.waitersMax {
+        if !leads || isNews || until <= now || waiters.count >= (yields ? Self.yieldingMax : Self.waitersMax) {
             return [.release(number)]
         }
         waiters[number] = Waiter(newerThan: newerThan, until: min(until, now.addingClamped(Self.waitMax)))

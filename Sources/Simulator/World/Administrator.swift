@@ -16,6 +16,8 @@ struct Administrator {
     var isJoined = false
     var hold: [UInt8]?
     var actions = 0
+    /// The last move that it has set out to end by force.
+    var forces: ShardEpoch?
 
     mutating func ended(_ result: Result<ShardMap, CallFailure>) {
         isCalling = false
@@ -34,8 +36,13 @@ struct Administrator {
 extension World {
     mutating func administrate() throws {
         queue.schedule(
-            .administrator, at: now + (administrator.isJoined ? delay(knobs.administratorPace) : 40))
+            .administrator,
+            at: now + (administrator.isJoined && lostTarget == nil ? delay(knobs.administratorPace) : 40))
         guard !administrator.isCalling else { return }
+        // What it was about may wait for that very move.
+        if let move = lostTarget?.move, administrator.forces != move {
+            (administrator.command, administrator.forces) = (nil, move)
+        }
         if administrator.command == nil {
             guard let command = nextCommand() else { return }
             var id: [UInt8] = []
@@ -53,7 +60,7 @@ extension World {
         case .join(let groups): "join " + groups.keys.sorted().map(\.description).joined(separator: ", ")
         case .leave(let gids): "leave " + gids.map(\.description).joined(separator: ", ")
         case .move(let shard, let gid): "move shard \(shard) to group \(gid)"
-        case .abort(let shard, _): "abort the move of shard \(shard)"
+        case .abort(let shard, let isForced): "abort the move of shard \(shard)" + (isForced ? " by force" : "")
         case .pin(let shard, let gid): "pin shard \(shard)" + (gid.map { " to group \($0)" } ?? "")
         case .unpin(let shards): "unpin " + shards.map { "shard \($0)" }.joined(separator: ", ")
         case .weigh(let weights):
@@ -78,6 +85,7 @@ extension World {
 
     private mutating func nextCommand() -> ControllerCommand? {
         guard administrator.isJoined else { return join(administrator.founders) }
+        if let lostTarget { return .abort(shard: lostTarget.move.shard, isForced: true) }
         guard !isHealed, administrator.actions < options.actionsMax, let map = administrator.map else { return nil }
         administrator.actions += 1
         if options.scenario != nil {

@@ -24,6 +24,7 @@ struct ClusterModel {
     /// Moves that a target has activated.
     private(set) var activated: [ShardEpoch: GroupID] = [:]
     private var rejected: Set<ShardEpoch> = []
+    private var forced: Set<ShardEpoch> = []
     private var collected: Set<ShardEpoch> = []
     private var executed: [ClusterHistory.Stamp: GroupReply] = [:]
 
@@ -236,8 +237,15 @@ struct ClusterModel {
         return .nothing
     }
 
-    /// By force. It is not simulated, so it comes only for what nobody has frozen.
+    /// The move's target is lost, and has decided nothing.
+    mutating func allowForce(_ shard: ShardEpoch) { forced.insert(shard) }
+
+    /// Of what is frozen only by force, and under an epoch that overrules the move's.
     private mutating func thaw(_ shard: ShardEpoch, _ gid: GroupID) -> Finding {
+        if case .frozen(gid, let move, _)? = places[shard.shard], forced.contains(move), move.epoch < shard.epoch {
+            rejected.insert(move)
+            places[shard.shard] = .served(by: gid, epoch: shard.epoch)
+        }
         guard case .served(gid, let epoch)? = places[shard.shard] else {
             return .objection("group \(gid) serves \(shard) by the map's word, which is \(describe(shard.shard))")
         }

@@ -24,13 +24,13 @@ extension World {
                 .filter { $0.count > knobs.driver.core.inflightMessagesMax }.min { $0.peer < $1.peer }
             if let worst { try violate("\(name) has \(worst.count) appends to n\(worst.peer) in flight") }
         }
-        if nodes[node].desks.files.count > ExportTable.openMax {
+        if nodes[node].desks.files.values.count(where: { !$0.isKept }) > ExportTable.openMax {
             try violate("\(name) has \(nodes[node].desks.files.count) exports open")
         }
         // One fetch of a shard under an epoch at a time. Whoever has stood still may hear orders of several that are over, and finds
         // that out from their source.
         if nodes[node].desks.incoming.count > 1 {
-            let fetched = nodes[node].desks.incoming.values.map(\.call.order.shard)
+            let fetched = nodes[node].desks.incoming.values.filter({ $0.keptFor == nil }).map(\.call.order.shard)
             if Set(fetched).count < fetched.count { try violate("\(name) fetches a shard twice under one epoch") }
         }
     }

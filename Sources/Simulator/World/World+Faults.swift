@@ -125,7 +125,9 @@ extension World {
 
     /// Whoever is at one end of a move is struck in the middle of it, if anybody is.
     private mutating func crashAtMove() throws {
-        let ends = nodes.indices.filter { !nodes[$0].desks.target.fetching.isEmpty || !nodes[$0].desks.files.isEmpty }
+        let ends = nodes.indices.filter {
+            !nodes[$0].desks.target.fetching.isEmpty || !nodes[$0].desks.files.values.allSatisfy(\.isKept)
+        }
         guard let node = ends.randomElement(using: &random) else { return }
         note(node, "is struck in the middle of a move")
         try crash(node, powerFails: chance(50))

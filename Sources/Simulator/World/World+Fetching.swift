@@ -8,16 +8,21 @@ struct Incoming {
     let call: StageCall
     let then: PeerContinuation
     var plan: TransferPlan
+    /// The first one is asked.
+    let holders: [SourceGroup]
+    /// The files aren't loaded, but kept for so many members.
+    var keptFor: Int?
     /// What the present source has.
     var offer: ExportOffer?
     var rows: [FamilyRow] = []
     /// When the plan is woken; 0: it isn't to be.
     var alarm: UInt64 = 0
 
-    init(call: StageCall, then: @escaping PeerContinuation) {
+    init(call: StageCall, from holders: [SourceGroup], then: @escaping PeerContinuation) {
         self.call = call
         self.then = then
-        plan = TransferPlan(from: call.order.addresses, of: "group \(call.order.source.gid)")
+        self.holders = holders
+        plan = TransferPlan(from: holders[0].addresses, of: "group \(holders[0].party.gid)")
     }
 }
 
@@ -62,7 +67,7 @@ extension World {
     private mutating func carryOut(_ step: TransferPlan.Step, of number: UInt64, on node: Int) throws {
         guard let incoming = nodes[node].desks.incoming[number] else { return }
         switch step {
-        case .open(let turn, let address): open(address, turn, of: number, incoming.call.order, on: node)
+        case .open(let turn, let address): open(address, turn, of: number, incoming, on: node)
         case .arrange(_, let keeping):
             if keeping.isEmpty { nodes[node].desks.incoming[number]?.rows = [] }
         case .read(let part):
@@ -83,19 +88,38 @@ extension World {
             ask(.closeExport(export), at: source, by: node, within: Self.closePatience) { _, _ in }
         case .done:
             nodes[node].desks.incoming[number] = nil
+            if let members = incoming.keptFor { return try keep(incoming, for: members, on: node) }
+            if incoming.holders[0].party.gid == groups[nodes[node].group].gid { report.fromFellows += 1 }
             try load(incoming.offer ?? ExportOffer(id: 0), incoming, on: node)
         case .failed(let sentence):
             nodes[node].desks.incoming[number] = nil
+            let others = Array(incoming.holders.dropFirst())
+            guard others.isEmpty else {
+                return try fetch(Incoming(call: incoming.call, from: others, then: incoming.then), on: node)
+            }
             try end(incoming.call, on: node, .failure(PeerFailure(sentence)), incoming.then)
         }
     }
 
+    private mutating func keep(_ incoming: Incoming, for members: Int, on node: Int) throws {
+        let (order, id) = (incoming.call.order, takeNumber())
+        if var offer = incoming.offer, order.isAll(offer.contentHash),
+            nodes[node].desks.exports.keep(order.shard, as: id, for: members, bytes: 0, free: .max, now: now)
+        {
+            offer.id = id
+            nodes[node].desks.files[id] = WorldNode.ExportFile(offer: offer, rows: incoming.rows, isKept: true)
+            note(node, "keeps the files of \(order.shard) for \(members) members")
+        }
+        try incoming.then(&self, .success(.done))
+    }
+
     private mutating func open(
-        _ address: String, _ turn: UInt64, of number: UInt64, _ order: StageOrder, on node: Int
+        _ address: String, _ turn: UInt64, of number: UInt64, _ incoming: Incoming, on node: Int
     ) {
         guard let source = nodesByAddress[address] else { return }
         ask(
-            .openExport(order.shard, order.source), at: source, by: node, within: Self.openPatience, isWatched: false
+            .openExport(incoming.call.order.shard, incoming.holders[0].party), at: source, by: node,
+            within: Self.openPatience, isWatched: false
         ) { world, result in
             let now = world.now
             switch result {

@@ -14,6 +14,7 @@ extension World {
         // In one write with the end of its move, and with what was written afterwards: nobody ever copies it.
         guard try reader.frozen(shard) != nil else { return }
         frozenAt[shard] = frozenAt[shard] ?? now
+        mayLoseTarget(of: shard)
         frozen[shard] = try reader.hashes(shard.shard)
         let family = try reader.family(shard.shard)
         for (key, name) in subjects.flatMap({ key in names(key).map { (key, $0) } }) {

@@ -8,7 +8,7 @@ extension World {
     private static let mapPatience: UInt64 = 8_000
     private static let reportPatience: UInt64 = 5_000
     /// As `PeerCalls` has them.
-    private static let sourcePatience: UInt64 = 30_000
+    private static let sourcePatience: UInt64 = 600_000
     private static let stagePatience: UInt64 = 86_400_000
     private static let handOverPatience: UInt64 = 1_000
     private static let snapshotPatience: UInt64 = 600_000
@@ -109,6 +109,7 @@ extension World {
         case .records: look(on: node, hear) { .records(try $0.records()) }
         case .decision(let shard): look(on: node, hear) { .decision(try $0.decision(shard)) }
         case .command(let command):
+            losses.proposed(command)
             propose(command.encoded, on: node) { world, result in
                 switch result {
                 case .success(.group(.stepped)): try hear(&world, .done)
@@ -149,6 +150,12 @@ extension World {
             try report(command, by: node, hear)
         case .fetch(let order):
             stage(order, on: node) { world, result in try hear(&world, Self.answer(result)) }
+        case .keep(let order, let members):
+            guard nodes[node].desks.target.beginKeeping(order.shard) else { return try hear(&self, .done) }
+            let source = SourceGroup(party: order.source, addresses: order.addresses)
+            var incoming = Incoming(call: StageCall(order), from: [source]) { world, _ in try hear(&world, .done) }
+            incoming.keptFor = members
+            try fetch(incoming, on: node)
         case .snapshot(_, let address, let term): try fetchSnapshot(from: address, term, on: node, hear)
         case .sessions(let isBehind):
             view(on: node, otherwise: { world, failure in try hear(&world, Self.answer(failure)) }) { world, reader in

@@ -226,8 +226,10 @@ extension World {
     private mutating func openExport(
         _ shard: ShardEpoch, on node: Int, then: @escaping PeerContinuation
     ) throws {
-        _ = nodes[node].desks.exports.removeIdle(now: now)
-        let subject = ExportTable.Subject(shard: shard, formats: [])
+        for id in nodes[node].desks.exports.removeIdle(now: now) { nodes[node].desks.files[id] = nil }
+        var subject = ExportTable.Subject(shard: shard, formats: [])
+        let record = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards[shard.shard]
+        if case .frozen(_, shard.epoch)? = record?.state { subject.isFrozen = true }
         let id = takeNumber()
         switch nodes[node].desks.exports.open(subject, as: id, now: now) {
         case .full: try then(&self, .failure(PeerFailure(KvError(.busy, "too many exports are open"))))
@@ -255,7 +257,7 @@ extension World {
         _ id: UInt64, of shard: ShardEpoch, _ reader: GroupReader, on node: Int
     ) throws {
         guard let shell = nodes[node].shell else { return }
-        guard let moving = try reader.moving(shard) else {
+        guard let moving = try reader.copy(of: shard, missing: shell.driver.waitsFor) else {
             let waiting = nodes[node].desks.waiting.removeValue(forKey: id) ?? []
             nodes[node].desks.exports.failed(id)
             let error = KvError(.failedPrecondition, "\(shard) is not on the move")
@@ -274,6 +276,8 @@ extension World {
             }
             file.offer.contentHash = hash.description
             file.offer.count = file.rows.count
+            nodes[node].desks.source.learn(
+                try SourceCall.Sight(shard, exportedAs: hash.description, in: reader), of: shard)
         }
         nodes[node].desks.files[id] = file
         nodes[node].desks.exports.made(id, now: now)

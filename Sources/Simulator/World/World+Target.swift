@@ -34,14 +34,14 @@ extension World {
             switch call.heard(known, &world.nodes[node].desks.target) {
             case .look: world.look(call, on: node, then)
             case .fetch:
-                try world.fetch(Incoming(call: call, then: then), on: node)
+                try world.fetch(Incoming(call: call, from: world.holders(call.order, node), then: then), on: node)
             case .follow(let index):
                 let nobody = PeerFailure("group \(call.order.source.gid) has no members")
                 try world.follow(call, after: index, from: call.order.addresses[...], nobody, on: node, then)
             case .take(let page, let copy): world.take(page, into: copy, call, on: node, then)
             case .discard(let error):
                 world.report.damaged += 1
-                try world.discard(shard, reader, on: node)
+                try world.discard(shard, on: node)
                 try world.end(call, on: node, .failure(PeerFailure(error)), then)
             case .activated: try world.end(call, on: node, .success(.staged(isActivated: true)), then)
             case .staged:
@@ -50,6 +50,12 @@ extension World {
             case .refused(let error): try world.end(call, on: node, .failure(PeerFailure(error)), then)
             }
         }
+    }
+
+    private func holders(_ order: StageOrder, _ node: Int) -> [SourceGroup] {
+        let group = groups[nodes[node].group]
+        let own = Party(clusterID: groups[0].identity, gid: group.gid, identity: group.identity)
+        return order.holders(own: own, nodes[node].shell?.driver.core.membership ?? Membership.none, nodes[node].id)
     }
 
     mutating func end(
@@ -143,7 +149,7 @@ extension World {
     }
 
     /// What was staged is good for nothing.
-    private mutating func discard(_ shard: ShardEpoch, _ reader: GroupReader, on node: Int) throws {
+    private mutating func discard(_ shard: ShardEpoch, on node: Int) throws {
         guard let shell = nodes[node].shell else { return }
         let view = try shell.engine.snapshot()
         defer { view.close() }
@@ -251,6 +257,7 @@ extension World {
         guard let shell = nodes[node].shell else { return }
         if try hasNoRoom(for: incoming.call, dropping: family, incoming, on: node) { return }
         let order = incoming.call.order
+        try discard(order.shard, on: node)
         var copy = copy
         copy.through = offer.through
         let note = copy.encoded

@@ -215,6 +215,9 @@ public struct World {
         public var runsWithMoves = 0
         /// Fetches that went on where they had broken off, and copies that were refused for what had happened to them.
         public var resumed = 0
+        /// Copies that members got from their own group, and moves that were ended by force.
+        public var fromFellows = 0
+        public var forced = 0
         /// Bits that flipped on disks, and disks that were lost, for that or another reason.
         public var bitsFlipped = 0
         public var disksLost = 0
@@ -245,6 +248,8 @@ public struct World {
             moves += other.moves
             runsWithMoves += other.runsWithMoves
             resumed += other.resumed
+            fromFellows += other.fromFellows
+            forced += other.forced
             bitsFlipped += other.bitsFlipped
             disksLost += other.disksLost
             damaged += other.damaged
@@ -262,7 +267,7 @@ public struct World {
             let cluster =
                 "\(virtualTime / 1_000) virtual seconds, \(nodes) nodes, \(events) events, \(elections) elections, "
                 + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
-                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed, \(damaged) copies damaged"
+                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed, \(damaged) copies damaged, \(fromFellows) from fellow members, \(forced) moves ended by force"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(sessions) sessions, \(clientCrashes) clients crashed"
@@ -298,6 +303,7 @@ public struct World {
         case administrator
         case starve(node: Int, life: UInt64)
         case fault
+        case targetIsLost(ShardEpoch)
         case `operator`
         case heal
         case leadersAreDue
@@ -341,6 +347,7 @@ public struct World {
     /// The members of a target, by their index, when it activated a shard.
     var activatedBy: [ShardEpoch: LogIndex] = [:]
     var holds = HoldModel()
+    var losses = TargetLosses()
     /// Every move that a map has had.
     var moved: Set<ShardEpoch> = []
     var isHealed = false
@@ -473,6 +480,7 @@ public struct World {
             if sleeps(parcel.to, event) { return }
             try snapshotArrives(parcel)
         case .restart(let node):
+            if lostTarget?.gid == groups[nodes[node].group].gid { return queue.schedule(event, at: now + 100) }
             if !nodes[node].isUp {
                 note(node, nodes[node].life == 0 ? "start" : "restart")
                 try start(node)
@@ -516,6 +524,7 @@ public struct World {
         case .administrator: try administrate()
         case .starve(let node, let life): starve(node, life)
         case .fault: try fault()
+        case .targetIsLost(let shard): try loseTarget(of: shard)
         case .operator: try operate()
         case .heal: heal()
         case .leadersAreDue: try checkLeaders()
@@ -535,7 +544,7 @@ public struct World {
         case .request(let request): request.to
         case .peerAnswer(let call, _), .liveness(let call): peerCalls[call]?.from
         case .streamSends, .streamAlarm, .streamBreaks, .answer, .attemptEnds, .callEnds, .client, .administrator,
-            .starve, .fault, .operator, .heal, .leadersAreDue, .end:
+            .starve, .fault, .targetIsLost, .operator, .heal, .leadersAreDue, .end:
             nil
         }
     }

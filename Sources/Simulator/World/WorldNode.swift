@@ -131,6 +131,7 @@ final class WorldNode {
     struct ExportFile {
         var offer: ExportOffer
         var rows: [FamilyRow] = []
+        var isKept = false
     }
 
     /// The process is gone, with all that it knew.

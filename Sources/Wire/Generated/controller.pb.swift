@@ -306,6 +306,9 @@ public nonisolated struct Flotilla_V1_QueryRequest: Sendable {
   /// Answer from this node's own state, which may be old, instead of through the leader.
   public var stale: Bool = false
 
+  /// The asker can do without waiting, as clients can: if many wait already it is answered at once.
+  public var yields: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -909,7 +912,7 @@ nonisolated extension Flotilla_V1_GroupWeight: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".QueryRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}newer_than\0\u{3}wait_ms\0\u{1}stale\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}newer_than\0\u{3}wait_ms\0\u{1}stale\0\u{1}yields\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -921,6 +924,7 @@ nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProt
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self._newerThan) }()
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.waitMs) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.stale) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.yields) }()
       default: break
       }
     }
@@ -943,6 +947,9 @@ nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProt
     if self.stale != false {
       try visitor.visitSingularBoolField(value: self.stale, fieldNumber: 4)
     }
+    if self.yields != false {
+      try visitor.visitSingularBoolField(value: self.yields, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -951,6 +958,7 @@ nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProt
     if lhs._newerThan != rhs._newerThan {return false}
     if lhs.waitMs != rhs.waitMs {return false}
     if lhs.stale != rhs.stale {return false}
+    if lhs.yields != rhs.yields {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -99,7 +99,9 @@ struct BenchVerb: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "The shard that moves.") var shard = 0
         @Option(help: "MiB that are put into it before, 1 to 65536.") var size = 64
-        @Option(help: "Bytes of a value, 1 to 8388608.") var valueSize = 2_048
+        @Option(help: "Bytes of a value, 1 to 8388608; without it any from 200 to 4096.") var valueSize: Int?
+        @Flag(inversion: .prefixedNo, help: "Fill the shard first; a second run of the same size needn't.") var fill =
+            true
         @Option(help: "How often it moves, 1 to 10000.") var moves = 20
         @Option(help: "Callers who put, 0 to 1024.") var writers = 16
         @Option(help: "Callers who get, 0 to 1024.") var readers = 16
@@ -108,7 +110,7 @@ struct BenchVerb: AsyncParsableCommand {
         func validate() throws {
             try require("--shard", shard, in: 0...Limits.shardCountMax - 1)
             try require("--size", size, in: 1...65_536, "MiB")
-            try require("--value-size", valueSize, in: 1...Limits.valueBytesMax, "bytes")
+            if let valueSize { try require("--value-size", valueSize, in: 1...Limits.valueBytesMax, "bytes") }
             try require("--moves", moves, in: 1...10_000)
             try require("--writers", writers, in: 0...1_024)
             try require("--readers", readers, in: 0...1_024)
@@ -119,7 +121,8 @@ struct BenchVerb: AsyncParsableCommand {
             var bench = MoveBench()
             bench.shard = ShardID(clamping: shard)
             bench.mebibytes = size
-            bench.valueBytes = valueSize
+            if let valueSize { bench.valueBytes = valueSize...valueSize }
+            bench.isFilled = !fill
             bench.moves = moves
             bench.writers = writers
             bench.readers = readers

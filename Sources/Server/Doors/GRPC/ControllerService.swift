@@ -165,7 +165,8 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         var found = try await look(number, isStale: request.stale)
         if waits, found.map({ $0.map.number <= request.newerThan }) ?? true {
             let until = HostClock.monotonic() + min(Milliseconds(request.waitMs), ControllerCore.waitMax)
-            await desk.waitForMap(newerThan: found == nil ? nil : request.newerThan, until: until)
+            await desk.waitForMap(
+                newerThan: found == nil ? nil : request.newerThan, until: until, yields: request.yields)
             found = try await look(number, isStale: false)
         }
         if let found { return response(found) }

@@ -58,8 +58,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     }
 
     /// The number of an export is of a node of this group.
-    private func checkGroup(_ gid: UInt64) throws(KvError) {
-        guard GroupID(gid) == node.options.gid else {
+    private func checkGroup(_ gid: GroupID) throws(KvError) {
+        guard gid == node.options.gid else {
             throw KvError(
                 .failedPrecondition, "\(node.options.address) is a node of \(node.options.role) \(node.options.gid)")
         }
@@ -103,17 +103,12 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         case .copy(let copy): question = .copy(fromLeader: copy.fromLeader)
         case nil: throw KvError(.invalidArgument, "the request names nothing to export")
         }
-        var exportShard: (@Sendable (ShardEpoch, [String], String) throws -> (LogIndex, [FamilyManifest]))?
-        if let source = moves?.source {
-            exportShard = { shard, formats, directory in
-                try source.export(shard, formats: formats, to: directory)
-            }
-        }
         let offer = try await node.openExport(
             question,
             of: Party(
                 clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array),
-            formats: request.formats, exportShard: exportShard)
+            formats: request.formats,
+            openShard: { try await needMoves().source.openExport(of: $0, formats: request.formats) })
         var export = Flotilla_V1_Export()
         export.id = offer.id
         export.header = Data(offer.header)
@@ -127,7 +122,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     func readExport(
         request: Flotilla_V1_ReadExportRequest, response: RPCWriter<Flotilla_V1_ExportPiece>, context: ServerContext
     ) async throws {
-        try checkGroup(request.gid)
+        try checkGroup(GroupID(request.gid))
         let part = ExportDesk.Part(
             id: request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
             length: request.length)
@@ -141,7 +136,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     func closeExport(
         request: Flotilla_V1_CloseExportRequest, context: ServerContext
     ) async throws -> Flotilla_V1_CloseExportResponse {
-        try checkGroup(request.gid)
+        try checkGroup(GroupID(request.gid))
         node.exports.close(request.id)
         return Flotilla_V1_CloseExportResponse()
     }

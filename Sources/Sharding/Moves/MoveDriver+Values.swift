@@ -1,6 +1,23 @@
+public import Keyspace
 public import RaftLog
 
+/// What goes into the driver beside answers, and what comes out.
 extension MoveDriver {
+    /// A question with its number.
+    public struct Ask: Sendable, Equatable {
+        public var id: UInt64
+        public var question: MoveQuestion
+    }
+
+    public struct Effects: Sendable, Equatable {
+        public var asks: [Ask] = []
+        public var notes: [MoveNote] = []
+        /// A newer map of this cluster has come.
+        public var map: ShardMap?
+        /// In a leader: whether the map knows this group by its own founders, or by others (then it must not serve).
+        public var isKnown: Bool?
+    }
+
     /// What a replica knows of itself.
     public struct Standing: Sendable, Equatable {
         public var id: ReplicaID

@@ -1,0 +1,16 @@
+internal import Glibc
+
+/// What loads, scans and the reclaiming of room leave to others between their slices.
+package enum SliceRest {
+    /// Three times as long as the slice, within reason: on a slow disk the work must come to an end too.
+    package static func after(_ slice: Duration) -> Duration { min(slice * 3, .milliseconds(50)) }
+
+    /// Does a slice, and rests if others are there. On a thread that may wait and holds no lock.
+    package static func follow(
+        if isShared: @autoclosure () -> Bool, _ slice: () throws(EngineError) -> Void
+    ) throws(EngineError) {
+        let start = ContinuousClock.now
+        try slice()
+        if isShared() { usleep(UInt32(after(.now - start) / .microseconds(1))) }
+    }
+}

@@ -1,0 +1,51 @@
+/// A snapshot whose cursors ask now and then whether they may go on: for exports, which fill a disk that others write to as well.
+package final class WatchedSnapshot: ReadSnapshot {
+    package typealias Check = @Sendable () throws(EngineError) -> Void
+
+    private let base: any ReadSnapshot
+    private let check: Check
+
+    /// - Parameter check: called after each MiB that a cursor has shown.
+    package init(_ base: any ReadSnapshot, check: @escaping Check) {
+        self.base = base
+        self.check = check
+    }
+
+    package func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
+        try base.get(family, key: key)
+    }
+
+    package func cursor(
+        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading: CursorContents
+    ) throws(EngineError) -> any Cursor {
+        WatchedCursor(try base.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: reading), check)
+    }
+
+    package func close() { base.close() }
+}
+
+private final class WatchedCursor: Cursor {
+    private let base: any Cursor
+    private let check: WatchedSnapshot.Check
+    private var uncheckedBytes = 0
+
+    init(_ base: any Cursor, _ check: @escaping WatchedSnapshot.Check) {
+        self.base = base
+        self.check = check
+    }
+
+    var valueBytesRead: Int { base.valueBytesRead }
+
+    func next<Result>(
+        _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
+    ) throws(EngineError) -> Result? {
+        if uncheckedBytes >= 1 << 20 {
+            uncheckedBytes = 0
+            try check()
+        }
+        return try base.next { key, value in
+            uncheckedBytes += key.count + value.count
+            return body(key, value)
+        }
+    }
+}
