@@ -18,17 +18,17 @@ from harness import (
 ENGINES = ["rocksdb", "lmdb", "sqlite", "mixed"]
 CHECKS = []
 
-Check = namedtuple("Check", "name function engine alone is_quick builds")
+Check = namedtuple("Check", "name function engine alone is_quick builds waits")
 
 
-def check(engines=ENGINES, alone=None, slow=None, builds=None):
+def check(engines=ENGINES, alone=None, slow=None, builds=None, waits=False):
     """Registers a check on each of the engines. `alone` says why nothing may run beside it, `slow` why --quick leaves it
     out; of the engines that has the first. `builds` names programs that scripts/build doesn't make; with an empty list the
-    check builds for itself, and waits until nobody else does."""
+    check builds for itself, and waits until nobody else does. One that `waits` spends most of its time until something expires."""
     def register(function):
         for engine in engines:
             is_quick = slow is None and engine == engines[0]
-            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, is_quick, builds))
+            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, is_quick, builds, waits))
         return function
     return register
 
@@ -349,7 +349,9 @@ def the_simulator_repeats_itself_and_finds_planted_bugs(engine):
     traces = [subprocess.run([program, "--seed", "11", "--trace"], capture_output=True, timeout=60).stdout for _ in range(2)]
     require(traces[0] == traces[1] and len(traces[0]) > 10000, "two traces of one seed differ")
     for plant in ("ack-before-sync", "wiped-disk-votes", "unconfirmed-reads"):
-        done = subprocess.run([program, "--seeds", "1..100", "--plant", plant], capture_output=True, timeout=120)
+        # To make a finding small takes many runs: once is enough.
+        shrink = "--shrink" if plant == "wiped-disk-votes" else "--no-shrink"
+        done = subprocess.run([program, "--seeds", "1..100", "--plant", plant, shrink], capture_output=True, timeout=120)
         require(done.returncode == 1, f"the planted bug {plant} was not found")
 
 
@@ -595,7 +597,7 @@ def a_local_cluster_resumes_with_all_data(engine):
         shutil.rmtree(path, ignore_errors=True)
 
 
-@check(["rocksdb", "lmdb", "sqlite"], builds=["replicated-counter"])
+@check(["rocksdb", "lmdb", "sqlite"], builds=["replicated-counter"], waits=True)
 def the_counter_example_runs_and_reopens(engine):
     """RaftLog embedded in a program that knows nothing of keys and shards."""
     program = built("replicated-counter")

@@ -286,7 +286,7 @@ def impostor(answer):
         thread.join(timeout=10)
 
 
-@check(["rocksdb"], slow="it waits for calls that nobody answers")
+@check(["rocksdb"], slow="it waits for calls that nobody answers", waits=True)
 def a_dashboard_outlives_nodes_that_answer_garbage_or_never(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
         with impostor(b"\x00\xff<script>alert(1)</script>" * 400) as garbage, impostor(b"") as silence:

@@ -32,6 +32,10 @@ def a_member_that_missed_moves_catches_up(engine):
         cluster.wait_settled(120)
         keys |= {f"later{number}": "x" for number in range(200)}
         cluster.put_many([(key, value) for key, value in keys.items() if key.startswith("later")])
+        if engine != "rocksdb":
+            # What it keeps for the other one is lost with its process: then it takes a snapshot.
+            leader.kill()
+            leader.start()
         absent.start()
         wait_for("the member to have noticed", lambda: "applies nothing more until" in absent.log_text(), 60)
         cluster.wait_replicas_agree(101)

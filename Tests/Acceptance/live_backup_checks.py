@@ -138,7 +138,7 @@ def a_live_node_is_saved_under_writes(engine):
         require(took > size / (1 << 20) * 0.8, f"{size} bytes came in {took:.1f} s at 1 MiB/s")
 
 
-@check(["rocksdb"], slow="it waits until a silent connection is given up")
+@check(["rocksdb"], slow="it waits until a silent connection is given up", waits=True)
 def a_save_goes_on_where_the_connection_broke(engine):
     with Cluster(engine, groups=(100,), shards=1).up() as cluster:
         cluster.put_many([(f"key{number}", "v" * 4000) for number in range(1500)])
@@ -286,7 +286,7 @@ def a_later_backup_takes_what_has_not_changed_from_an_earlier_one(engine):
         require(not os.path.exists(os.path.join(other.path, "no")), "something was left")
 
 
-@check(["mixed"], slow="it waits until a hold of a minute has expired")
+@check(["mixed"], slow="it waits until a hold of a minute has expired", waits=True)
 def a_killed_backup_leaves_nothing_that_looks_good_and_moves_go_on(engine):
     with Cluster(engine, shards=4).up() as cluster:
         cluster.put_many([(f"key{number}", "v" * 1000) for number in range(4000)])
@@ -332,7 +332,7 @@ def a_killed_backup_leaves_nothing_that_looks_good_and_moves_go_on(engine):
         require("hold" not in cluster.query(), "an interrupted backup left its hold")
 
 
-@check(["rocksdb"], slow="it waits until a hold of a minute has expired")
+@check(["rocksdb"], slow="it waits until a hold of a minute has expired", waits=True)
 def a_backup_that_lost_its_hold_is_not_sealed(engine):
     with Cluster(engine, shards=4).up() as cluster:
         cluster.put_many([(f"key{number}", "v" * 1000) for number in range(4000)])
@@ -410,7 +410,7 @@ def a_copy_that_does_not_fit_is_refused(engine):
                 subprocess.run(["umount", path], check=False)
 
 
-@check(["rocksdb"], slow="it waits for calls that nobody answers")
+@check(["rocksdb"], slow="it waits for calls that nobody answers", waits=True)
 def a_live_save_says_in_one_line_what_is_wrong(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
         cluster.run("kv", "put", "key", "v")

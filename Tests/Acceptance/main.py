@@ -37,7 +37,7 @@ class Mistake(Exception):
 class Options:
     def __init__(self, arguments):
         self.list = self.quick = self.record = False
-        self.jobs, self.words, self.within = JOBS, [], None
+        self.jobs, self.words, self.within, self.beside = JOBS, [], None, None
         arguments = list(arguments)
         while arguments:
             argument = arguments.pop(0)
@@ -53,6 +53,10 @@ class Options:
                 if not value.isdigit():
                     raise Mistake("--within takes minutes, a whole number")
                 self.within = int(value)
+            elif argument == "--beside":
+                if not arguments or not arguments[0].isdigit():
+                    raise Mistake("--beside takes the id of a process")
+                self.beside = int(arguments.pop(0))
             elif argument.startswith("-"):
                 raise Mistake(f"unknown argument {argument}; --help shows what it takes")
             else:
@@ -90,7 +94,7 @@ def record(results):
 def tell(result):
     head = {"ok": "ok      ", "skipped": "skipped ", "failed": "FAILED  "}[result.outcome]
     sentence = f": {result.sentence}" if result.sentence else ""
-    print(f"{head}{result.check.name} ({result.seconds:.1f} s){sentence}", flush=True)
+    print(f"{head}{result.check.name} ({result.seconds:.1f} s, of processors {result.work:.1f}){sentence}", flush=True)
     if result.said.strip():
         print(result.said.rstrip("\n"), flush=True)
 
@@ -114,7 +118,7 @@ def main(arguments):
         ahead = 100_000 if options.within is not None and check.is_quick else 0
         return ahead + known.get(check.function.__name__, UNKNOWN)
     start = time.monotonic()
-    results = runs.run(chosen, weight)
+    results = runs.run(chosen, weight, options.beside)
     took = time.monotonic() - start
     if runs.stopped is not None:
         print(f"accept: stopped after {len(results)} of {len(chosen)} checks", file=sys.stderr)

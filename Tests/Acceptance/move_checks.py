@@ -8,7 +8,7 @@ import time
 
 from abort_checks import all_at
 from checks import check
-from harness import Cluster, Writers, own_mounts, preloaded, require, wait_for
+from harness import PROGRAM, Cluster, Writers, own_mounts, preloaded, require, wait_for
 from redis_checks import NO_ELECTIONS, Line
 
 # Each sync takes 10 ms more, and none ends while there is a file at CHECK_STALL.
@@ -95,7 +95,52 @@ def a_hung_member_of_the_target_holds_no_move_up_and_catches_up(engine):
         cluster.wait_replicas_agree(101)
 
 
-@check(["lmdb"], slow="it fills a disk")
+@check(["mixed", "lmdb"])
+def a_member_that_hangs_through_a_whole_move_needs_no_snapshot(engine):
+    """It has a copy that is out of date, and the source has none any more."""
+    with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "before-freeze=3000"}) as cluster:
+        target = 201 - cluster.query()["shards"][0]
+        keys = {f"key{number}": "x" * 1000 for number in range(100)}
+        cluster.put_many(list(keys.items()))
+        leader = cluster.leader(target)
+        hung = next(node for node in cluster.group(target) if node is not leader)
+        cluster.move(0, target)
+        wait_for("its first copy", lambda: "copied shard 0" in hung.log_text())
+        hung.signal(signal.SIGSTOP)
+        try:
+            cluster.run("kv", "put", "before", "the freeze")
+            cluster.wait_settled()
+            cluster.run("kv", "put", "after", "the move")
+        finally:
+            hung.signal(signal.SIGCONT)
+        cluster.wait_replicas_agree(target)
+        require("loaded a snapshot" not in hung.log_text(), "it has fetched the whole group")
+        require(cluster.contents() == keys | {"before": "the freeze", "after": "the move"}, "contents differ")
+        print(*[line.split("] ")[-1] for line in hung.log_text().split("\n") if "copied shard" in line], sep="; ")
+
+
+@check(["lmdb"])
+def a_client_in_use_hears_of_a_new_map_without_asking(engine):
+    """Nobody who could tell it is left when it next asks for the shard."""
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up() as cluster:
+        source = cluster.query()["shards"][0]
+        with subprocess.Popen([PROGRAM, "kv", "batch", "--endpoints", cluster.endpoints], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, text=True) as client:
+            def put():
+                print("put key value", file=client.stdin, flush=True)
+                require((answer := client.stdout.readline()) == "OK\n", f"the client says {answer!r}")
+            put()
+            time.sleep(1.1)
+            put()
+            cluster.move(0, 201 - source)
+            cluster.wait_settled()
+            time.sleep(3)
+            for node in cluster.group(0) + cluster.group(source):
+                node.kill()
+            put()
+
+
+@check(["lmdb"], slow="it fills a disk", waits=True)
 def a_move_to_a_full_disk_ends_by_itself_and_arrives_once_there_is_room(engine):
     own_mounts()
     with Cluster(engine, replicas=1, controllers=1, shards=1) as cluster:

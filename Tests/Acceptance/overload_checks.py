@@ -171,18 +171,18 @@ def idle_connections(engine, limits):
         require(controller.process.poll() is None, "the controller has ended")
 
 
-@check(slow="it waits until silent connections are closed")
+@check(slow="it waits until silent connections are closed", waits=True)
 def a_node_survives_more_idle_connections_than_its_soft_limit(engine):
     idle_connections(engine, (SOFT, allow_many_files()))
 
 
-@check(["rocksdb"], slow="as the one above")
+@check(["rocksdb"], slow="as the one above", waits=True)
 def a_node_survives_more_idle_connections_than_its_hard_limit(engine):
     allow_many_files()
     idle_connections(engine, (SOFT, SOFT))
 
 
-@check()
+@check(waits=True)
 def half_sent_requests_do_not_block_health(engine):
     allow_many_files()
     node, cluster = small_cluster(engine)

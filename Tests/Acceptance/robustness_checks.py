@@ -21,7 +21,7 @@ def refused(what, call):
     raise Failure(f"{what} was taken")
 
 
-@check()
+@check(waits=True)
 def a_group_that_lost_all_its_disks_serves_nothing_until_it_is_given_up(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
         cluster.run("kv", "put", "k", "v")
@@ -331,7 +331,7 @@ def a_leader_short_of_disk_gives_way_to_who_has_room(engine):
                 subprocess.run(["umount", node.directory], check=False, capture_output=True)
 
 
-@check()
+@check(waits=True)
 def a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced(engine):
     with Cluster(engine, groups=(100,), shards=1, retain=50).up() as cluster:
         leader = cluster.leader(100)

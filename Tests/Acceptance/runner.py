@@ -234,9 +234,9 @@ class Runner:
     def stop(self, number, frame):
         self.stopped = number
 
-    def run(self, checks, seconds):
+    def run(self, checks, seconds, beside=None):
         """The results of checks; `seconds` says about how long one takes. The number of the signal that ended it, or
-        None, is in `stopped`."""
+        None, is in `stopped`. `beside`: a process whose end those wait for that run alone."""
         before = {number: signal.signal(number, self.stop) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         prctl(PR_SET_CHILD_SUBREAPER, 1)
         self.shared = tempfile.mkdtemp(prefix="flotilla-accept-")
@@ -245,6 +245,9 @@ class Runner:
             longest = sorted(checks, key=seconds, reverse=True)
             self.build([check.builds for check in checks if check.builds is not None])
             self.side_by_side([check for check in longest if not check.alone], self.jobs)
+            until = time.monotonic() + BUILD
+            while beside is not None and name_of(beside) and self.stopped is None and time.monotonic() < until:
+                time.sleep(0.2)
             self.side_by_side([check for check in longest if check.alone], 1)
         finally:
             self.end()
@@ -268,7 +271,7 @@ class Runner:
             if self.until is not None and time.monotonic() > self.until:
                 self.left_out += waiting
                 waiting = []
-            while len(self.workers) < jobs:
+            while self.places_taken(jobs) < jobs:
                 check = next((check for check in waiting if check.builds is None or self.builder is None), None)
                 if check is None:
                     break
@@ -277,6 +280,11 @@ class Runner:
                 self.workers.append(Worker(check, os.path.join(self.shared, str(number)), self.shared))
             time.sleep(0.02)
             self.collect()
+
+    def places_taken(self, jobs):
+        """Three checks that mostly wait share a place, unless there is only one."""
+        waiting = sum(worker.check.waits for worker in self.workers) if jobs > 1 else 0
+        return len(self.workers) - waiting + waiting // 3
 
     def collect(self):
         if self.builder is not None and self.builder.ended():
