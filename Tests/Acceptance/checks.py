@@ -13,7 +13,7 @@ import time
 from collections import namedtuple
 
 from harness import (
-    MIXED, PROGRAM, ROOT, Cluster, Failure, Writers, built, free_base, free_ports, require, wait_for)
+    BUILD_ENVIRONMENT, MIXED, PROGRAM, ROOT, Cluster, Failure, Writers, built, free_base, free_ports, require, wait_for)
 
 ENGINES = ["rocksdb", "lmdb", "sqlite", "mixed"]
 CHECKS = []
@@ -626,7 +626,7 @@ def the_demo_runs_through_without_a_terminal(engine):
         done = subprocess.run(
             [os.path.join(ROOT, "scripts", "demo"), "--yes", "--engine", engine, "--base-port",
              str(free_base()), "--data-dir", os.path.join(path, "data")],
-            capture_output=True, timeout=600, stdin=subprocess.DEVNULL)
+            capture_output=True, timeout=600, stdin=subprocess.DEVNULL, env=BUILD_ENVIRONMENT)
         text = done.stdout.decode(errors="replace")
         require(done.returncode == 0, f"exit {done.returncode}: {text[-500:]} {done.stderr.decode()[-300:]}")
         for word in ("Lisbon, Portugal", "shard 5: group", "Leader", "data and logs"):

@@ -18,6 +18,8 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PROGRAM = os.path.join(ROOT, "output", "flotilla")
 MIXED = ["rocksdb", "lmdb", "sqlite"]
+# Without a check's own TMPDIR: in another environment SwiftPM compiles all manifests anew.
+BUILD_ENVIRONMENT = dict(os.environ)
 
 
 # A directory that all checks of a run have together; the runner makes it.
@@ -41,7 +43,7 @@ def build(products):
     """Builds what scripts/build doesn't make. The runner does it once, before the checks that are registered with it: two
     builds at once find SwiftPM's database locked."""
     if products:
-        done = subprocess.run([os.path.join(ROOT, "scripts", "release"), *products], capture_output=True, timeout=3000)
+        done = subprocess.run([os.path.join(ROOT, "scripts", "release"), *products], capture_output=True, timeout=3000, env=BUILD_ENVIRONMENT)
         require(done.returncode == 0, f"{', '.join(products)} can't be built: {done.stderr.decode(errors='replace')[-500:]}")
         with open(os.path.join(shared, "built"), "w") as file:
             file.write(done.stdout.decode().strip())

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import time
 
+import runner
 from checks import check
 from harness import Cluster, Failure, free_ports, own_mounts, preloaded, require, wait_for
 
@@ -386,4 +387,6 @@ def a_crash_leaves_its_stack_in_the_log(engine):
         # Nothing is wrong in the process, so it goes on behind the report.
         node.signal(signal.SIGSEGV)
         wait_for("a stack", lambda: "*** Program crashed" in node.log_text() and "Thread 0" in node.log_text())
+        # Who prints it may still be at it, and would wait for the threads of a node that is gone.
+        runner.end(runner.descendants(node.process.pid))
         node.kill()
