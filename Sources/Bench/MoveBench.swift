@@ -33,6 +33,10 @@ public struct MoveBench: Sendable {
         /// The longest time without a success on the shard; `nil`: nobody has asked.
         public var writeGap: Double?
         public var readGap: Double?
+        /// When the longest gap of writes ended, since the move was ordered: the target's log says which step that was.
+        public var writeGapAt: Double?
+        /// The longest gap of writes in the pause before: what disk and engine cause without a move.
+        public var writeGapBefore: Double?
         /// Operations a second on other shards while it moved, as a part of those before.
         public var others: Double?
         /// The slowest in a hundred of these, as a part of what it took before.
@@ -58,11 +62,17 @@ public struct MoveBench: Sendable {
     private struct Seen {
         var last: ContinuousClock.Instant
         var longest: Duration = .zero
+        var longestEnd: ContinuousClock.Instant?
         var count = 0
         /// Microseconds that each took.
         var times = Histogram<UInt64>(highestTrackableValue: 100_000_000, numberOfSignificantValueDigits: .two)
 
         var p99: Double { count == 0 ? 0 : Double(times.valueAtPercentile(99)) }
+
+        mutating func endGap(at now: ContinuousClock.Instant) {
+            if now - last > longest { (longest, longestEnd) = (now - last, now) }
+            last = now
+        }
     }
 
     private enum Kind: Int, CaseIterable { case write, read, other }
@@ -76,8 +86,7 @@ public struct MoveBench: Sendable {
         func succeeded(_ kind: Kind, since start: ContinuousClock.Instant) {
             let now = ContinuousClock.now
             seen.withLock { seen in
-                seen[kind.rawValue].longest = max(seen[kind.rawValue].longest, now - seen[kind.rawValue].last)
-                seen[kind.rawValue].last = now
+                seen[kind.rawValue].endGap(at: now)
                 seen[kind.rawValue].count += 1
                 seen[kind.rawValue].times.record(UInt64(max(0, (now - start) / .microseconds(1))))
             }
@@ -98,7 +107,7 @@ public struct MoveBench: Sendable {
             return seen.withLock { seen in
                 seen.map { seen in
                     var seen = seen
-                    seen.longest = max(seen.longest, now - seen.last)
+                    seen.endGap(at: now)
                     return seen
                 }
             }
@@ -141,7 +150,7 @@ public struct MoveBench: Sendable {
         for _ in 0..<moves {
             watch.begin()
             try await Task.sleep(for: .seconds(pauseSeconds))
-            let move = try await move(from, to, controller, watch, before: watch.end()[Kind.other.rawValue])
+            let move = try await move(from, to, controller, watch, before: watch.end())
             progress(move)
             result.moves.append(move)
             (from, to) = (to, from)
@@ -153,7 +162,7 @@ public struct MoveBench: Sendable {
     }
 
     private func move(
-        _ from: GroupID, _ to: GroupID, _ controller: ControllerClient, _ watch: Watch, before: Seen
+        _ from: GroupID, _ to: GroupID, _ controller: ControllerClient, _ watch: Watch, before quiet: [Seen]
     ) async throws -> Move {
         func milliseconds(_ time: Duration) -> Double { time / .milliseconds(1) }
         watch.begin()
@@ -174,14 +183,18 @@ public struct MoveBench: Sendable {
         }
         let took = ContinuousClock.now - start
         let seen = watch.end()
-        func gap(_ kind: Kind) -> Double? {
+        func gap(_ kind: Kind, in seen: [Seen]) -> Double? {
             seen[kind.rawValue].count == 0 ? nil : milliseconds(seen[kind.rawValue].longest)
         }
-        let other = seen[Kind.other.rawValue]
+        let (other, before) = (seen[Kind.other.rawValue], quiet[Kind.other.rawValue])
+        let writeGap = gap(.write, in: seen)
         let rate = Double(before.count) / pauseSeconds
         return Move(
             from: from, to: to, arrived: milliseconds(arrived ?? took), collected: milliseconds(took),
-            writeGap: gap(.write), readGap: gap(.read),
+            writeGap: writeGap, readGap: gap(.read, in: seen),
+            writeGapAt: writeGap == nil
+                ? nil : seen[Kind.write.rawValue].longestEnd.map { milliseconds($0 - start) },
+            writeGapBefore: gap(.write, in: quiet),
             others: rate > 0 ? Double(other.count) / (took / .seconds(1)) / rate : nil,
             othersP99: before.p99 > 0 && other.count > 0 ? other.p99 / before.p99 : nil)
     }

@@ -43,10 +43,13 @@ public struct EngineCapabilities: Sendable, Equatable {
     public var formats: [String]
     /// Free bytes below which the engine's own work (flushes, compactions, checkpoints of its log) may find no room.
     public var headroomBytes: UInt64
+    /// A snapshot that stays open for a minute costs little. False: the engine's files grow by all that is written meanwhile.
+    public var snapshotsMayLinger: Bool
 
-    public init(formats: [String], headroomBytes: UInt64 = 0) {
+    public init(formats: [String], headroomBytes: UInt64 = 0, snapshotsMayLinger: Bool = false) {
         self.formats = formats
         self.headroomBytes = headroomBytes
+        self.snapshotsMayLinger = snapshotsMayLinger
     }
 
     /// The best form that both ends know: the sender's first choice that the receiver takes.

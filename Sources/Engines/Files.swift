@@ -39,13 +39,15 @@ package func syncDirectory(_ path: String) throws(EngineError) {
 }
 
 /// Removes everything in a directory, and with `itself` the directory too.
-package func removeTree(_ path: String, itself: Bool) {
+package func removeTree(_ path: String, itself: Bool, by remove: (String) -> Bool = { unlinkFile($0) }) {
     for name in directoryEntries(path) ?? [] {
         let child = "\(path)/\(name)"
-        if unlink(child) != 0 { removeTree(child, itself: true) }
+        if !remove(child) { removeTree(child, itself: true, by: remove) }
     }
     if itself { rmdir(path) }
 }
+
+package func unlinkFile(_ path: String) -> Bool { unlink(path) == 0 }
 
 /// A new, empty directory for what nobody needs after this process.
 package func makeScratchDirectory() throws(EngineError) -> String {
@@ -57,7 +59,11 @@ package func makeScratchDirectory() throws(EngineError) -> String {
 
 /// Whoever writes a long file has so much of it put onto the disk at a time. A log that is synced meanwhile waits for that, and
 /// not for the whole file.
-package let syncedBytesMax = 4 << 20
+package let syncedBytesMax = 1 << 20
+
+/// Files that are read once and removed in seconds need never reach the disk. But the system may write all of them at any moment, with
+/// the log behind them: they are synced as they are written while anybody waits for the log, and if there is more of them than this.
+package let passingBytesMax: UInt64 = 128 << 20
 
 /// Makes a file's contents durable.
 package func syncFile(_ path: String) throws(EngineError) {

@@ -20,7 +20,7 @@
         /// With a buffered batch no more than this waits.
         static let bytesMax = 8 << 20
         /// With a logged one no more than this: whoever writes the next waits until all of it is in the file.
-        static let laggingBytesMax = 4 << 20
+        static let laggingBytesMax = 2 << 20
 
         private var families: [FamilyID: RowOverlay] = [:]
         /// About the memory that it takes.

@@ -67,8 +67,9 @@ enum PortableExport {
     /// A file holds about this much; a record larger than that has a file to itself.
     static let chunkBytesMax = 1 << 20
 
+    /// - Parameter pace: knows whether others write to this disk (`passingBytesMax`).
     static func write(
-        _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String
+        _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String, beside pace: LoadPace? = nil
     ) throws(EngineError) -> FamilyManifest {
         var tally = FamilyTally()
         var files: [FamilyManifest.File] = []
@@ -77,7 +78,7 @@ enum PortableExport {
             guard !builder.isEmpty else { return }
             let bytes = builder.finish()
             let name = "\(files.count).chunk"
-            try writeFile("\(directory)/\(name)", bytes)
+            try writeFile("\(directory)/\(name)", bytes, sync: tally.bytes > passingBytesMax || pace?.isShared == true)
             files.append(.init(name: name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes)))
         }
         let cursor = try snapshot.cursor(family, lower: [], upper: nil, reverse: false)

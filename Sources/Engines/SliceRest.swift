@@ -11,6 +11,8 @@ package enum SliceRest {
     ) throws(EngineError) {
         let start = ContinuousClock.now
         try slice()
-        if isShared() { usleep(UInt32(after(.now - start) / .microseconds(1))) }
+        if isShared() { take(after: .now - start) }
     }
+
+    package static func take(after slice: Duration) { usleep(UInt32(after(slice) / .microseconds(1))) }
 }

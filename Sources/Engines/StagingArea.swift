@@ -23,4 +23,10 @@ public final class StagingArea: Sendable {
 
     /// Removes a directory of `make` with everything in it; what can't be removed stays for the next start.
     public func remove(_ directory: String) { removeTree(directory, itself: true) }
+
+    /// The same beside those who are served: neither the caller nor a sync on this disk waits for it.
+    public func removeSoon(_ directory: String) {
+        let work: @Sendable () -> Void = { removeTree(directory, itself: true, by: GradualRemoval.remove) }
+        do throws(EngineError) { try HostThread.detach(name: "remover", work) } catch { work() }
+    }
 }

@@ -1,11 +1,11 @@
 /// A snapshot whose cursors ask now and then whether they may go on: for exports, which fill a disk that others write to as well.
 package final class WatchedSnapshot: ReadSnapshot {
-    package typealias Check = @Sendable () throws(EngineError) -> Void
+    package typealias Check = @Sendable (_ slice: Duration) throws(EngineError) -> Void
 
     private let base: any ReadSnapshot
     private let check: Check
 
-    /// - Parameter check: called after each MiB that a cursor has shown.
+    /// - Parameter check: called after each MiB that a cursor has shown, with the time that it took.
     package init(_ base: any ReadSnapshot, check: @escaping Check) {
         self.base = base
         self.check = check
@@ -28,6 +28,7 @@ private final class WatchedCursor: Cursor {
     private let base: any Cursor
     private let check: WatchedSnapshot.Check
     private var uncheckedBytes = 0
+    private var checkedAt = ContinuousClock.now
 
     init(_ base: any Cursor, _ check: @escaping WatchedSnapshot.Check) {
         self.base = base
@@ -41,7 +42,8 @@ private final class WatchedCursor: Cursor {
     ) throws(EngineError) -> Result? {
         if uncheckedBytes >= 1 << 20 {
             uncheckedBytes = 0
-            try check()
+            try check(.now - checkedAt)
+            checkedAt = .now
         }
         return try base.next { key, value in
             uncheckedBytes += key.count + value.count

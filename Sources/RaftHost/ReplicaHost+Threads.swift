@@ -530,7 +530,8 @@ extension ReplicaHost {
             }
         }
         layout.putStaged(name, StagedFamily(family: family, note: change.note), in: &batch)
-        do throws(EngineError) { try engine.write(batch, durability: .synced) } catch {
+        // None of it may lag. What does, of other families, isn't written for its sake: the shard may be frozen.
+        do throws(EngineError) { try engine.write(batch, durability: .logged) } catch {
             // Nothing has mapped it.
             if staged.family == nil, let family { chores.post(.drop([family])) }
             throw error

@@ -527,10 +527,10 @@ public struct ReplicaDriver: Sendable {
             floor = min(floor, snapshot.index)
         }
         floor = min(floor, core.durable)
-        // A quarter of slack, so that a compaction removes much at once.
+        // A quarter of slack, so that a compaction removes much at once; not more, since the log waits for it.
         let isMuch =
             floor - min(base, floor) > min(configuration.retainedEntries / 4, 4096)
-            || appliedBytesTotal - compactedBytes > configuration.retainedBytes / 4
+            || appliedBytesTotal - compactedBytes > min(configuration.retainedBytes / 4, 1 << 20)
         guard floor > base, isMuch, let term = core.log.term(at: floor) else { return nil }
         compactedBytes = appliedBytesTotal
         core.compact(through: floor)

@@ -375,35 +375,21 @@ public struct GroupReader {
         guard record.tracking?.epoch == shard.epoch,
             let notes = try layout.family(ChangeRows.family(shard.shard), in: view)
         else { return page }
-        var keys: [(index: LogIndex, row: [UInt8])] = []
-        var isMalformed = false
-        // As many as fit, if their values are small; the rest are looked up again.
-        let lower = ChangeRows.key(index + 1)
-        try view.scan(notes, lower: lower, upper: [ChangeRows.byIndex + 1], reading: .keys) { key, _ in
-            guard let note = ChangeRows.read(key) else {
-                isMalformed = true
-                return false
-            }
-            if keys.count >= Self.changesMax, note.index != keys.last?.index {
-                page.isAll = false
-                return false
-            }
-            keys.append(note)
-            return true
-        }
-        if isMalformed { throw .corruption(place: "the notes of what changes in shard \(shard.shard)") }
         let family = try family(shard.shard)
-        var bytes = 0
-        for (number, note) in keys.enumerated() {
-            if bytes >= bytesMax, note.index != keys[number - 1].index {
-                page.isAll = false
+        let cursor = try view.cursor(
+            notes, lower: ChangeRows.key(index + 1), upper: [ChangeRows.byIndex + 1], reverse: false, reading: .keys)
+        var (bytes, last) = (0, LogIndex?.none)
+        while let note = try cursor.next({ key, _ in ChangeRows.read(key) }) {
+            guard let note else { throw .corruption(place: "the notes of what changes in shard \(shard.shard)") }
+            if let last, note.index != last, bytes >= bytesMax || page.rows.count >= Self.changesMax {
+                (page.through, page.isAll) = (last, false)
                 break
             }
             let value = try family.flatMap { family throws(EngineError) in try view.get(family, key: note.row) }
             page.rows.append(ShardChanges.Row(key: note.row, value: value))
             bytes += note.row.count + (value?.count ?? 0)
+            last = note.index
         }
-        if !page.isAll { page.through = keys[page.rows.count - 1].index }
         return page
     }
 

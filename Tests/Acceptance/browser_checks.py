@@ -158,7 +158,8 @@ def every_page_has_its_pictures_of_a_real_cluster(engine):
             cluster.put_many([(f"user:{number:04}", "{" + f'"id": {number}, "visits": {number * 7 % 90}' + "}") for number in range(3000)])
             for number in range(24):
                 cluster.run("kv", "put", f"{{photos}}{number:02}", "-", stdin=os.urandom(1 << 20))
-            cluster.run("bench", "cluster", "--work", "mix", "--clients", "16", "--seconds", "8", "--key-space", "3000", timeout=120)
+            cluster.run("bench", "cluster", "--work", "mix", "--clients", "16", "--rate", "500", "--seconds", "8", "--key-space", "3000",
+                        timeout=120)
             leader = cluster.leader(100)
             leader.kill()
             dashboard.wait("the node to be missed", lambda state: state["status"]["missing"])
@@ -182,7 +183,7 @@ def every_page_has_its_pictures_of_a_real_cluster(engine):
             dashboard.wait("a part of the copy", lambda state: any(
                 row["copiedBytes"] for row in state["moves"]["live"]), 60)
             load = subprocess.Popen(
-                [os.path.join(ROOT, "output", "flotilla"), "bench", "cluster", "--work", "mix", "--clients", "4", "--rate", "200",
+                [os.path.join(ROOT, "output", "flotilla"), "bench", "cluster", "--work", "mix", "--clients", "4", "--rate", "50",
                  "--seconds", "120", "--key-space", "3000", "--endpoints", cluster.endpoints], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             try:
                 paths += checks.screenshots(url, SCREENSHOTS, names=[name for name in checks.NAMES if name != "keys"])

@@ -268,10 +268,10 @@ class Cluster:
     def up(self, environment=None, join=True):
         try:
             self.start(environment)
-            if join:
-                for gid in self.addresses:
-                    if gid:
-                        self.run("controller", "join", f"{gid}={','.join(self.addresses[gid])}", timeout=60)
+            # All at once: one after the other, the first would get every shard and hand half of them on.
+            groups = [f"{gid}={','.join(members)}" for gid, members in self.addresses.items() if gid]
+            if join and groups:
+                self.run("controller", "join", *groups, timeout=60)
             self.ready()
         except BaseException:
             # `with Cluster().up()` has not been entered yet: nobody else would stop what runs.

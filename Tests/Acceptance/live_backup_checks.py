@@ -203,7 +203,7 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
         keys = {f"key{number}": "v" * 1000 for number in range(4000)}
         old.put_many(list(keys.items()))
         out = os.path.join(old.path, "backup")
-        with Writers(old, 4) as writers:
+        with Writers(old, 4, rest=0.02) as writers:
             wait_for("writes", lambda: writers.total() > 20)
             before = list(writers.acknowledged)
             shards = old.query()["shards"]

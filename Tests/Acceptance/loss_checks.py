@@ -55,7 +55,7 @@ def reach(cluster, step):
     return seen[-1] == step
 
 
-@check(["mixed"], slow="32 moves in which something is lost")
+@check(["mixed"], slow="32 moves in which something is lost", waits=True)
 def whatever_is_lost_in_a_move_it_ends_with_one_owner_and_all_writes(engine):
     with Cluster(engine, shards=2).up(ENVIRONMENT) as cluster:
         keys = {f"key{number}": f"value{number}" for number in range(50)}

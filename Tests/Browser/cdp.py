@@ -39,7 +39,11 @@ class Browser:
         self.process = subprocess.Popen(
             [program, "--headless=new", "--no-sandbox", "--remote-debugging-port=0", f"--user-data-dir={self.directory}",
              "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking",
-             "--disable-extensions", "--hide-scrollbars", "--force-color-profile=srgb", "about:blank"],
+             "--disable-extensions", "--hide-scrollbars", "--force-color-profile=srgb",
+             # Else each page that is loaded has a new process.
+             "--disable-site-isolation-trials",
+             "--disable-features=BackForwardCache,RenderDocument,ProactivelySwapBrowsingInstance,SpareRendererForSitePerProcess",
+             "about:blank"],
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
         self.socket = None
         self.number = 0

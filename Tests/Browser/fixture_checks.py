@@ -862,16 +862,19 @@ def screenshots(url, directory, names=NAMES, prepare={}):
     os.makedirs(directory, exist_ok=True)
     paths = []
     with Browser() as browser:
-        for scheme in ["light", "dark"]:
-            browser.scheme(scheme)
-            for kind, size in [("wide", DESKTOP), ("phone", PHONE)]:
-                browser.viewport(*size, kind == "phone")
-                for name in names:
-                    open_page(browser, url, name, 60)
-                    if name == "overview":
-                        browser.wait_for("document.querySelector('.chart path.line').getAttribute('d') !== null")
-                    if name in prepare:
-                        prepare[name](browser)
+        for kind, size in [("wide", DESKTOP), ("phone", PHONE)]:
+            browser.viewport(*size, kind == "phone")
+            for name in names:
+                open_page(browser, url, name, 60)
+                if name == "overview":
+                    browser.wait_for("document.querySelector('.chart path.line').getAttribute('d') !== null")
+                if name in prepare:
+                    prepare[name](browser)
+                for scheme in ["light", "dark"]:
+                    browser.scheme(scheme)
+                    # The page hears of it with its next frame, and draws in the one after.
+                    browser.evaluate("""new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))
+                        .then(() => document.getAnimations().forEach(each => each.finish()))""")
                     path = os.path.join(directory, f"{name}-{scheme}-{kind}.png")
                     browser.screenshot(path)
                     paths.append(path)

@@ -33,6 +33,15 @@ import Testing
         #expect([before] + during + [again, after] == [false, false, true, false, false])
     }
 
+    @Test func aWriterWaitsByWhatItHasWritten() {
+        var pace = CheckpointPace()
+        let pauses = [20_000, 20_010, 100].map { (end: Int32) in
+            _ = pace.wrote(to: end)
+            return pace.pause
+        }
+        #expect(pauses == [.milliseconds(250), .milliseconds(7), .milliseconds(25)])
+    }
+
     /// What is left after the last pass is moved while all writers wait. A pass of sixteen MiB must not leave as much again.
     @Test func thePassesBeforeTheLastStepGetShorter() {
         var pace = CheckpointPace()

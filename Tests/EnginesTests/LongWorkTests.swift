@@ -1,10 +1,32 @@
 import Engines
+import Glibc
 import Testing
 
 @Suite struct LongWorkTests {
     @Test func othersGetThreeQuartersOfTheTimeWithinReason() {
         #expect(SliceRest.after(.milliseconds(2)) == .milliseconds(6))
         #expect(SliceRest.after(.seconds(1)) == .milliseconds(50))
+    }
+
+    /// Checkpoints and backups are other names of RocksDB's tables.
+    @Test func aFileLosesItsBlocksOnlyWithItsLastName() throws {
+        try withTemporaryDirectory { directory in
+            let (one, other) = ("\(directory)/one", "\(directory)/other")
+            try writeFile(one, [UInt8](repeating: 1, count: 5 << 20))
+            try linkOrCopy(one, to: other)
+            let file = open(one, O_WRONLY | O_CLOEXEC)
+            defer { close(file) }
+            #expect(GradualRemoval.remove(one) && !fileExists(one))
+            GradualRemoval.shrink(file)
+            #expect(fileBytes(other) == 5 << 20)
+            #expect(!GradualRemoval.remove(one) && !GradualRemoval.remove(directory))
+            try writeFile(one, [UInt8](repeating: 1, count: 5 << 20))
+            let alone = open(one, O_WRONLY | O_CLOEXEC)
+            defer { close(alone) }
+            #expect(unlinkFile(one))
+            GradualRemoval.shrink(alone)
+            #expect(lseek(alone, 0, SEEK_END) == 2 << 20)
+        }
     }
 
     @Test(arguments: EngineKind.durable) func anExportEndsWhenItsDiskBecomesShortOfRoom(kind: EngineKind) throws {
@@ -14,7 +36,7 @@ import Testing
             var batch = WriteBatch()
             for key in UInt8(1)...3 { batch.put(family, key: [key], value: [UInt8](repeating: key, count: 600_000)) }
             try engine.write(batch, durability: .synced)
-            let watched = WatchedSnapshot(try engine.snapshot()) { () throws(EngineError) in
+            let watched = WatchedSnapshot(try engine.snapshot()) { (_) throws(EngineError) in
                 throw .noSpace(place: "here")
             }
             for format in engine.capabilities.formats {

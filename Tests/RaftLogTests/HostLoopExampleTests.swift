@@ -90,36 +90,42 @@ final class HostLoop {
         driver.observe(wall: wall, now: now)
         driver.tick(now: now)
         for message in arrived.splice() { driver.receive(message, now: now) }
-        for (payload, token) in asked.splice() {
-            if case .failure = driver.propose(payload, token: token, now: now) { dismiss(token) }
-        }
+        for (bytes, token) in asked.splice() { dismiss(token, unless: driver.propose(bytes, token: token, now: now)) }
         while case let effects = driver.effects(now: now), !effects.isEmpty {
             let view = try engine.snapshot()
             defer { view.close() }
             send(effects.messages)  // at once: what had to wait for a write is not among them before it is done
             for token in effects.readyReads { answer(token, try lastCommand(in: view)) }
-            for token in effects.failedReads + effects.unknownProposals { dismiss(token) }
-            for (peer, from, through) in effects.neededEntries {
-                let entries = try layout.readEntries(from: from, through: through, bytesMax: pageBytesMax, in: view)
-                driver.provideEntries(entries, to: peer)
-            }
+            for (peer, from, to) in effects.neededEntries { driver.provideEntries(try log(from, to, view), to: peer) }
             for member in effects.neededSnapshots { sendSnapshot(to: member) }
-            for family in effects.discardedFamilies { try engine.dropFamily(family) }
+            try letGo(of: effects.failedReads + effects.unknownProposals, effects.discardedFamilies)
             guard let request = effects.write else { continue }
             var batch = StorageBatch(view: view, newFamily: families.take)
             let outcome = try storage.execute(request, in: &batch)
             try engine.write(batch.batch, durability: batch.durability)  // all of it: one batch, at most one fsync
             driver.completed(outcome.completion)  // it is as durable as was asked, and not before
             for (token, _, reply) in outcome.replies { answer(token, reply) }
-            for token in outcome.abandoned { dismiss(token) }
-            for family in batch.unmapped { try engine.dropFamily(family) }
+            try letGo(of: outcome.abandoned, batch.unmapped)
         }
     }
 
     private func send(_ messages: [Message]) { sent += messages }
     private func answer(_ token: UInt64, _ reply: LogIndex) { answers[token] = reply }
     private func answer(_ token: UInt64, _ value: [UInt8]?) { values[token] = value }
-    private func dismiss(_ token: UInt64) { dismissed.insert(token) }
+
+    private func dismiss(_ token: UInt64, unless taken: Result<some Any, some Error>) {
+        if case .failure = taken { dismissed.insert(token) }
+    }
+
+    private func letGo(of callers: [UInt64], _ families: [FamilyID]) throws(EngineError) {
+        dismissed.formUnion(callers)
+        for family in families { try engine.dropFamily(family) }
+    }
+
+    private func log(_ from: LogIndex, _ through: LogIndex, _ view: any ReadView) throws(EngineError) -> [Entry] {
+        try layout.readEntries(from: from, through: through, bytesMax: pageBytesMax, in: view)
+    }
+
     /// Nobody here is ever so far behind.
     private func sendSnapshot(to member: Member) { driver.snapshotEnded(to: member.id, index: nil) }
 

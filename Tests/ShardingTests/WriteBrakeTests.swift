@@ -50,6 +50,16 @@ import Testing
         #expect(now <= 1_400, "all within the time of the round")
     }
 
+    @Test func aRoundThatTakesThriceAsLongAsExpectedLeavesNobodyWithoutAnAnswer() {
+        var door = Door.slowed(to: 1_000_000)
+        var times: [Milliseconds] = []
+        for now: Milliseconds in 1_000..<2_500 {
+            while door.brake.admits(1_000, to: 3, now: now) { times.append(now) }
+        }
+        #expect(times.count <= 1_000)
+        #expect(zip(times, times.dropFirst() + [2_500]).allSatisfy { $1 - $0 < 100 })
+    }
+
     /// A key's new end has 40 bytes, and whoever copies the shard has to bring its whole row over.
     @Test func aWriteCountsAsWhatSuchWritesChange() {
         var brake = WriteBrake()

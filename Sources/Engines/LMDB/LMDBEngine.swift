@@ -163,9 +163,9 @@
             }
         }
 
-        /// A family of up to this many pages (128 MiB) is emptied at once: LMDB frees whole pages without looking into them,
+        /// A family of up to this many pages (16 MiB) is emptied at once: LMDB frees whole pages without looking into them,
         /// which takes a few milliseconds, where deleting row by row would rewrite each page.
-        private static let reclaimPagesMax = 32_768
+        private static let reclaimPagesMax = 4_096
         /// A larger one loses this many rows, or bytes, from its front first.
         private static let reclaimRowsMax = 2048
         private static let reclaimBytesMax = 4 << 20
@@ -288,7 +288,7 @@
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
         ) throws(EngineError) -> FamilyManifest {
             guard format == ChunkFormat.portable else { throw .unsupported("export format \(format)") }
-            return try PortableExport.write(family, from: snapshot, to: directory)
+            return try PortableExport.write(family, from: snapshot, to: directory, beside: loadPace)
         }
 
         public func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID)

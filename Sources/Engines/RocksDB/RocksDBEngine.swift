@@ -25,6 +25,7 @@
         private let state: Mutex<State>
         /// One writer at a time; reads don't take it.
         private let writer = TurnLock()
+        private let loadPace = LoadPace()
         private let buffered: UnsafeSendable<OpaquePointer>
         private let synced: UnsafeSendable<OpaquePointer>
         private let filled: Mutex<RocksDBBatch>
@@ -39,7 +40,7 @@
             // process (Debian builds RocksDB with assertions).
             EngineCapabilities(
                 formats: [ChunkFormat.rocksdb, ChunkFormat.portable],
-                headroomBytes: UInt64(RocksOptions.familyBufferBytes) * 4)
+                headroomBytes: UInt64(RocksOptions.familyBufferBytes) * 4, snapshotsMayLinger: true)
         }
 
         public init(path: String, readOnly: Bool = false) throws(EngineError) {
@@ -176,12 +177,13 @@
             state.withLock { $0.families[family] = nil }
         }
 
-        /// RocksDB removes the files of a dropped family in its own background threads.
+        /// The files of a dropped family go with its last reader (`GradualRemoval`).
         public func reclaim() throws(EngineError) -> Bool { false }
 
         // MARK: - Writing
 
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
+            loadPace.noteWrite()
             try writer.withTurn { () throws(EngineError) in
                 let (database, families) = try opened()
                 try batch.validate { families[$0] != nil }
@@ -250,7 +252,8 @@
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
         ) throws(EngineError) -> FamilyManifest {
             switch format {
-            case ChunkFormat.portable: return try PortableExport.write(family, from: snapshot, to: directory)
+            case ChunkFormat.portable:
+                return try PortableExport.write(family, from: snapshot, to: directory, beside: loadPace)
             case ChunkFormat.rocksdb:
                 return try RocksTables.export(family, from: snapshot, options: try opened().0.options, to: directory)
             default: throw .unsupported("export format \(format)")

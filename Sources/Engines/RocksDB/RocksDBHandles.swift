@@ -86,6 +86,22 @@
         /// so under a lock of the database.
         package static let leftoverScanMicroseconds: UInt64 = 1_000_000
 
+        private static let filterBits = 10.0
+        /// Tables in motion are written once and read twice from end to end, which costs by the block.
+        private static let movingBlockBytes = 16 << 10
+
+        /// Those of a database, for tables that are written beside it. The caller destroys them.
+        static func forTablesInMotion(_ base: OpaquePointer) -> OpaquePointer {
+            let options = rocksMade(rocksdb_options_create_copy(base))
+            let table = rocksMade(rocksdb_block_based_options_create())
+            defer { rocksdb_block_based_options_destroy(table) }
+            rocksdb_block_based_options_set_no_block_cache(table, 1)
+            rocksdb_block_based_options_set_block_size(table, movingBlockBytes)
+            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(filterBits))
+            rocksdb_options_set_block_based_table_factory(options, table)
+            return options
+        }
+
         /// How a log that ends in damage is read.
         enum Recovery {
             /// A torn tail is what a crash leaves and is cut; damage before the tail is an error.
@@ -107,6 +123,7 @@
             rocksdb_options_set_write_buffer_size(options, familyBufferBytes)
             rocksdb_options_set_arena_block_size(options, arenaBlockBytes)
             _ = flotilla_use_tree_memtable(options)
+            flotilla_use_file_system(options) { $0.map { GradualRemoval.remove(String(cString: $0)) } ?? false }
             rocksdb_options_set_max_total_wal_size(options, logBytesMax)
             // Families share their memory and their log, so what they flush is small beside what it is merged with.
             rocksdb_options_set_level0_file_num_compaction_trigger(options, 8)
@@ -134,7 +151,7 @@
             rocksdb_options_set_skip_stats_update_on_db_open(options, 1)
             let table = rocksMade(rocksdb_block_based_options_create())
             rocksdb_block_based_options_set_block_cache(table, cache)
-            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(10))
+            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(filterBits))
             rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1)
             rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1)
             rocksdb_options_set_block_based_table_factory(options, table)

@@ -7,11 +7,12 @@
         /// Larger than a level-0 file would be, small enough to be sent again.
         private static let fileBytesMax: UInt64 = 64 << 20
         /// How often the size of the file is asked for, in bytes added.
-        private static let measureBytes = 1 << 20
+        private static let measureBytes = 256 << 10
 
         private let directory: String
         private let writer: OpaquePointer
         private let environment: OpaquePointer
+        private let options: OpaquePointer
         private let take: ([String]) throws(EngineError) -> Void
         private var isOpen = false
         private var sinceMeasured = 0
@@ -25,11 +26,13 @@
             self.directory = directory
             self.take = take
             environment = rocksMade(rocksdb_envoptions_create())
-            writer = rocksMade(rocksdb_sstfilewriter_create(environment, options))
+            self.options = RocksOptions.forTablesInMotion(options)
+            writer = rocksMade(rocksdb_sstfilewriter_create(environment, self.options))
         }
 
         deinit {
             rocksdb_sstfilewriter_destroy(writer)
+            rocksdb_options_destroy(options)
             rocksdb_envoptions_destroy(environment)
         }
 

@@ -9,6 +9,8 @@ package struct CheckpointPace: Sendable {
     /// What is moved while all writers wait, if it can be so little: 2 MiB.
     package static let lastStep: Int32 = 512
     private static let aim: Duration = .milliseconds(100)
+    /// A leader whose disk has finished nothing for an election timeout loses its office.
+    static let pauseMax: Duration = .milliseconds(250)
 
     /// New pages for which a pass is worth its sync.
     package private(set) var step = stepMost
@@ -21,6 +23,8 @@ package struct CheckpointPace: Sendable {
     private var pass: (began: Int32, size: Int32, free: Int32)?
     private var passedAt: Int32 = 0
     private var isOutrun = false
+    /// By the last commit.
+    private var added: Int32 = 0
 
     package init() {}
 
@@ -34,6 +38,7 @@ package struct CheckpointPace: Sendable {
             dueAt = step
             (moved, passedAt) = (0, 0)
         }
+        added = end < self.end ? end : end - self.end
         self.end = end
         if let pass { isOutrun = end - pass.began > max(pass.free, pass.size / 2) }
         guard end >= dueAt else { return false }
@@ -58,6 +63,10 @@ package struct CheckpointPace: Sendable {
             step = min(Self.stepMost, step * 2)
         }
     }
+
+    /// What the last commit waits at most: some times as long as its pages will take to move, so that each writer is slowed and none
+    /// is stopped.
+    package var pause: Duration { min(Self.pauseMax, .milliseconds(5) + .microseconds(200) * Int(added)) }
 
     /// Whether whoever has just written should wait for the end of the pass. Asked once for each commit.
     package mutating func takePause() -> Bool {

@@ -8,9 +8,6 @@
     /// sync. A passive checkpoint holds nobody up, but under steady writing it never catches up, and the log would grow
     /// without end: so once the log is long a short last step runs while writers wait.
     final class SQLiteCheckpointer: @unchecked Sendable {
-        /// What a commit waits at most when writers are faster than a checkpoint: a leader whose disk has finished nothing for
-        /// an election timeout loses its office.
-        private static let pauseNanosecondsMax = 250_000_000
         /// Pages in the log from which on writers wait for the last step: 32 MiB.
         private static let restartFrames: Int32 = 8_192
         private static let passesMax = 10
@@ -73,11 +70,11 @@
         }
 
         /// Whoever has written waits here, holding no lock, if checkpoints can't keep up: until the pass that is under way has
-        /// ended.
+        /// ended, or for a while.
         func holdBack() {
             pthread_mutex_lock(mutex)
             defer { pthread_mutex_unlock(mutex) }
-            if pace.takePause() { waitForPass() }
+            if pace.takePause() { waitForPass(atMost: pace.pause) }
         }
 
         /// Has a pass made now, and waits for it, unless the log has next to nothing new.
@@ -87,14 +84,14 @@
             guard pace.sinceLastPass >= CheckpointPace.lastStep else { return }
             isWanted = true
             pthread_cond_signal(condition)
-            waitForPass()
+            waitForPass(atMost: CheckpointPace.pauseMax)
         }
 
         /// With `mutex`.
-        private func waitForPass() {
+        private func waitForPass(atMost pause: Duration) {
             var end = timespec()
             clock_gettime(CLOCK_REALTIME, &end)
-            end.tv_nsec += Self.pauseNanosecondsMax
+            end.tv_nsec += Int(pause / .nanoseconds(1))
             end.tv_sec += end.tv_nsec / 1_000_000_000
             end.tv_nsec %= 1_000_000_000
             let pass = passes

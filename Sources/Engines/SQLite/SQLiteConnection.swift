@@ -50,14 +50,15 @@
         /// How long a statement waits for another connection's lock, in milliseconds.
         package static let busyTimeout: Int32 = 10_000
 
-        package init(path: String, readOnly: Bool) throws(EngineError) {
+        /// - Parameter isPassing: the file need never reach the disk.
+        package init(path: String, readOnly: Bool, isPassing: Bool = false) throws(EngineError) {
             self.path = path
             var opened: OpaquePointer?
             let flags =
                 (readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) | SQLITE_OPEN_NOMUTEX
             // Debian's SQLite takes names that begin like this for URIs, of which the directory may not be a part.
             let name = path.hasPrefix("file:") ? "./\(path)" : path
-            let code = sqlite3_open_v2(name, &opened, flags, nil)
+            let code = sqlite3_open_v2(name, &opened, flags, isPassing ? nil : SQLiteFiles.name)
             guard let opened, code == SQLITE_OK else {
                 defer { sqlite3_close_v2(opened) }
                 throw Self.error(code, "opening \(path)", opened)

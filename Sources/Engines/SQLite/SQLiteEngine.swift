@@ -461,10 +461,11 @@
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
         ) throws(EngineError) -> FamilyManifest {
             switch format {
-            case ChunkFormat.portable: return try PortableExport.write(family, from: snapshot, to: directory)
+            case ChunkFormat.portable:
+                return try PortableExport.write(family, from: snapshot, to: directory, beside: loadPace)
             case ChunkFormat.sqlite:
                 let bytes = (try? statistics(of: family).bytes) ?? 0
-                return try SQLiteExport.write(family, ofAbout: bytes, from: snapshot, to: directory)
+                return try SQLiteExport.write(family, ofAbout: bytes, from: snapshot, to: directory, beside: loadPace)
             default: throw .unsupported("export format \(format)")
             }
         }

@@ -11,13 +11,16 @@
         private static let name = "family.db"
 
         static func write(
-            _ family: FamilyID, ofAbout bytes: UInt64, from snapshot: any ReadSnapshot, to directory: String
+            _ family: FamilyID, ofAbout bytes: UInt64, from snapshot: any ReadSnapshot, to directory: String,
+            beside pace: LoadPace
         ) throws(EngineError) -> FamilyManifest {
             let rows = Rows(family, try snapshot.cursor(family, lower: [], upper: nil, reverse: false))
             // Small pages are half empty with rows of 2 KiB, and large ones with a family of a few rows.
             let pageBytes = bytes < 1 << 20 ? 4_096 : 65_536
             do {
-                let target = try SQLiteConnection(path: "\(directory)/\(name)", readOnly: false)
+                let target = try SQLiteConnection(
+                    path: "\(directory)/\(name)", readOnly: false, isPassing: bytes <= passingBytesMax && !pace.isShared
+                )
                 // Nobody reads it before it is complete, and nobody keeps it after a crash.
                 try target.execute(
                     "PRAGMA page_size = \(pageBytes); PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; "

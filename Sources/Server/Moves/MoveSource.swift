@@ -28,8 +28,13 @@ final class MoveSource: Sendable {
         case done
     }
 
-    /// How much of a shard's changes is sent at once, about.
-    private static let changesBytesMax = 1 << 20
+    /// How much of a shard's changes is sent at once, about. The target's writer waits while a page is taken in, and each row may lie
+    /// in another place of its disk.
+    private static let changesBytesMax = 256 << 10
+    /// Behind the freeze, where another question would take longer.
+    private static let lastChangesBytesMax = 1 << 20
+    /// An export that has taken so long rests no more: its receivers give it up after ten minutes.
+    private static let restingMax: Milliseconds = 120_000
 
     private static let confusion = KvError(.internal, "the answer was of another question")
 
@@ -157,7 +162,7 @@ final class MoveSource: Sendable {
             case .lookBack(let shard, let index):
                 finding = try await view { reader in
                     .looked(
-                        try SourceCall.Sight(shard, after: index, bytesMax: Self.changesBytesMax, in: reader))
+                        try SourceCall.Sight(shard, after: index, bytesMax: Self.lastChangesBytesMax, in: reader))
                 }
             case .scan(let shard) where call.hasTime: finding = .looked(try await scanFrozen(shard))
             case .scan(let shard):
@@ -228,8 +233,12 @@ final class MoveSource: Sendable {
         let name = "an export of shard \(shard.shard)"
         let promise = try node.promiseRoom(for: name, node.engine.statistics(of: family).bytes)
         defer { withExtendedLifetime(promise) {} }
-        let watched = WatchedSnapshot(snapshot) { [space = node.space] () throws(EngineError) in
-            guard space.hasRoom else { throw .noSpace(place: directory) }
+        // For what is frozen somebody may be waiting.
+        let mayRest = try node.engine.capabilities.snapshotsMayLinger && reader.frozen(shard) == nil
+        let restsUntil = mayRest ? HostClock.monotonic() + Self.restingMax : 0
+        let watched = WatchedSnapshot(snapshot) { [node] (slice) throws(EngineError) in
+            guard node.space.hasRoom else { throw .noSpace(place: directory) }
+            if HostClock.monotonic() < restsUntil, node.pacer.isShared { SliceRest.take(after: slice) }
         }
         do throws(EngineError) {
             let manifest = try host.export(family, from: watched, formats: formats, to: "\(directory)/0")

@@ -162,7 +162,7 @@ final class MoveTarget: Sendable {
         do {
             let directory = try staging.make("kept")
             var isKept = false
-            defer { if !isKept { staging.remove(directory) } }
+            defer { if !isKept { staging.removeSoon(directory) } }
             let (files, _) = try await fetch(
                 order.shard, from: [source], formats: [ChunkFormat.portable], into: directory)
             guard order.isAll(files.manifests.first?.contentHash) else {
@@ -182,7 +182,7 @@ final class MoveTarget: Sendable {
     ) async throws {
         let (order, staging) = (call.order, node.directory.staging)
         let directory = try staging.make("in")
-        defer { staging.remove(directory) }
+        defer { staging.removeSoon(directory) }
         let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
         let (fetched, holder) = try await fetch(
             order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: host.formats,

@@ -47,7 +47,7 @@ extension Node: ReplicaTransport {
         guard let turn = beginReceiving(term) else { return "another snapshot is being received" }
         defer { endReceiving(turn) }
         let place = try directory.staging.make("in")
-        defer { directory.staging.remove(place) }
+        defer { directory.staging.removeSoon(place) }
         let order = ExportFetch.Order(
             party: Party(clusterID: cluster, gid: options.gid, identity: groupIdentity),
             what: .snapshot(for: incarnation), formats: host.formats)

@@ -100,7 +100,7 @@ final class ExportDesk: Sendable {
             expire(id)
             return ExportOffer(id: id, header: made.header, manifests: made.manifests)
         } catch {
-            if let directory { staging.remove(directory) }
+            if let directory { staging.removeSoon(directory) }
             state.withLock { state in
                 state.table.failed(id)
                 state.making[id] = nil
@@ -129,7 +129,7 @@ final class ExportDesk: Sendable {
 
     private func remove(_ choose: (inout ExportTable) -> [UInt64]) {
         let gone = state.withLock { state in choose(&state.table).compactMap { state.exports.removeValue(forKey: $0) } }
-        for export in gone { export.staging.remove(export.directory) }
+        for export in gone { export.staging.removeSoon(export.directory) }
     }
 
     /// A part of one file of an export.
@@ -161,8 +161,10 @@ final class ExportDesk: Sendable {
         try await withIdleDeadline(Self.stallMax) { [pacer] pulse in
             let file = try FilePieces(reading: path, from: part.offset)
             var left = part.length == 0 ? UInt64.max : part.length
+            // Used over and over: new zeros come as new pages from the system, which costs more than to read into them.
+            var data = Data()
             while left > 0 {
-                var data = Data(count: Int(min(UInt64(Self.pieceBytes), left)))
+                data.count = Int(min(UInt64(Self.pieceBytes), left))
                 let count = try data.withUnsafeMutableBytes { try file.read(into: $0) }
                 guard count > 0 else { break }
                 data.removeSubrange(count...)

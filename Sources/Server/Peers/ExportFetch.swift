@@ -216,7 +216,6 @@ final class ExportFetch: Sendable {
             try await peer(at: part.address).readExport(request, options: .flotilla()) { [self] response in
                 let file = try FilePieces(writing: path, from: part.offset)
                 var sinceSynced = 0
-                let goesToDisk = state.withLock { $0.plan.goesToDisk(part.place) }
                 for try await piece in response.messages {
                     // Somebody else may be at the file by now.
                     guard state.withLock({ $0.plan.awaits(part.turn) }) else { return }
@@ -235,15 +234,20 @@ final class ExportFetch: Sendable {
                     }
                     try await pacer.carry(piece.data.count)
                     sinceSynced += piece.data.count
-                    if sinceSynced >= syncedBytesMax, goesToDisk {
+                    if sinceSynced >= syncedBytesMax, goesToDisk(part) {
                         sinceSynced = 0
                         try await offload { try syncFile(path) }
                     }
                 }
-                if sinceSynced >= syncedBytesMax / 4, goesToDisk { try await offload { try syncFile(path) } }
+                if sinceSynced >= syncedBytesMax / 4, goesToDisk(part) { try await offload { try syncFile(path) } }
             }
         }
         return .ended(turn: part.turn)
+    }
+
+    private func goesToDisk(_ part: TransferPlan.Part) -> Bool {
+        let isShared = pacer.isShared
+        return state.withLock { $0.plan.goesToDisk(part.place, isShared: isShared) }
     }
 
     private func received(_ bytes: UInt64, _ turn: UInt64) -> Bool {

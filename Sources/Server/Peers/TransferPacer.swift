@@ -51,7 +51,8 @@ final class TransferPacer: Sendable {
         state.withLock { $0.pace.look(requests: waits.requests, syncs: waits.syncs, now: now) }
     }
 
-    private var isShared: Bool {
+    /// Others use the node.
+    var isShared: Bool {
         look()
         return state.withLock { $0.pace.isShared }
     }

@@ -78,7 +78,6 @@ public struct TransferPlan: Sendable {
 
     /// How often one file is taken up again without a byte between.
     static let attemptsMax = 20
-    private static let passingBytesMax: UInt64 = 128 << 20
     private static let rest: Milliseconds = 250
     /// So long without a byte, and the source is asked whether it is there.
     private static let quietMax: Milliseconds = 500
@@ -146,11 +145,12 @@ public struct TransferPlan: Sendable {
         }
     }
 
-    /// Whether the file is to be synced bit by bit as it comes. One that is read once and removed in seconds need never reach the
-    /// disk; if there is much of them, the system would write all at once, with the log behind it.
-    public func goesToDisk(_ place: Place) -> Bool {
+    /// Whether the file is to be synced bit by bit as it comes.
+    ///
+    /// - Parameter isShared: others use the node.
+    public func goesToDisk(_ place: Place, isShared: Bool) -> Bool {
         let format = offer?.manifests.dropFirst(place.family).first?.format
-        return total > Self.passingBytesMax || format.map(ChunkFormat.becomesTables) ?? false
+        return isShared || total > passingBytesMax || format.map(ChunkFormat.becomesTables) ?? false
     }
 
     // MARK: - Inputs

@@ -26,7 +26,7 @@ public struct WriteBrake: Sendable {
     private static let allowanceMax: UInt64 = 1 << 50
 
     /// It is given out bit by bit over the time in which the round is likely to end: one that is used up at once would leave
-    /// writers without an answer for the rest.
+    /// writers without an answer for the rest. Its last quarter comes ever more slowly, since the round may take longer.
     private struct Allowance: Sendable {
         var bytes: UInt64
         var since: Milliseconds
@@ -35,20 +35,27 @@ public struct WriteBrake: Sendable {
         var taken: UInt64 = 0
         var until: Milliseconds
 
-        /// An eighth at once: a round may be shorter than it was thought to be.
-        private var atOnce: UInt64 { bytes / 8 }
+        /// The share that is given after a part of `lasts`. An eighth at once: a round may be shorter than it was thought to be.
+        /// From three quarters on a hyperbola, which begins with the same slope and never comes to the whole.
+        private static func share(after part: Double) -> Double {
+            part <= 5 / 8 ? part + 1 / 8 : 1 - 1 / (16 * part - 6)
+        }
+
+        /// Its inverse.
+        private static func part(for share: Double) -> Double {
+            share <= 3 / 4 ? max(0, share - 1 / 8) : (1 / (1 - share) + 6) / 16
+        }
 
         func given(by now: Milliseconds) -> UInt64 {
-            let passed = Double(min(lasts, now - min(now, since))) / Double(lasts)
-            return min(bytes, atOnce + UInt64(Double(bytes) * passed))
+            UInt64(Double(bytes) * Self.share(after: Double(now - min(now, since)) / Double(lasts)))
         }
 
         /// When more is given than was taken.
         var opensAt: Milliseconds {
             guard taken > 0 else { return since }
-            guard taken < bytes else { return until }
-            let passed = Double(taken + 1 - min(taken, atOnce)) / Double(bytes)
-            return min(until, since + Milliseconds(passed * Double(lasts)) + 1)
+            guard taken + 1 < bytes else { return until }
+            let wait = Self.part(for: Double(taken + 1) / Double(bytes)) * Double(lasts)
+            return min(until, since + Milliseconds(min(wait, Double(until))) + 1)
         }
     }
 

@@ -1,0 +1,56 @@
+// The system's files, without two things for which RocksDB keeps writers waiting (decision 0047).
+#include "file_system.h"
+
+#if __has_include(<rocksdb/version.h>)
+#include <rocksdb/version.h>
+#endif
+
+#if ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8
+
+#include <rocksdb/file_system.h>
+#include <rocksdb/options.h>
+
+namespace {
+
+class QuietFileSystem final : public rocksdb::FileSystemWrapper {
+  public:
+    explicit QuietFileSystem(flotilla_file_remover remove) : FileSystemWrapper(Default()), remove(remove) {}
+
+    const char *Name() const override { return "FlotillaFiles"; }
+
+    // With each family that is made or dropped, the options of all are written, synced and parsed again, and nobody writes meanwhile.
+    // They are given at every opening, and RocksDB goes on without the file.
+    rocksdb::IOStatus NewWritableFile(
+        const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSWritableFile> *file,
+        rocksdb::IODebugContext *context) override {
+        if (path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
+            return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
+        }
+        return FileSystemWrapper::NewWritableFile(path, options, file, context);
+    }
+
+    rocksdb::IOStatus DeleteFile(
+        const std::string &path, const rocksdb::IOOptions &options, rocksdb::IODebugContext *context) override {
+        return remove(path.c_str()) ? rocksdb::IOStatus::OK() : FileSystemWrapper::DeleteFile(path, options, context);
+    }
+
+  private:
+    const flotilla_file_remover remove;
+};
+
+}  // namespace
+
+void flotilla_use_file_system(rocksdb_options_t *wrapped, flotilla_file_remover remove) {
+    // Never destroyed: RocksDB's threads may outlive `main`.
+    static rocksdb::Env *environment = rocksdb::NewCompositeEnv(std::make_shared<QuietFileSystem>(remove)).release();
+    // Assumed: the C interface's options begin with those of C++.
+    auto &options = *reinterpret_cast<rocksdb::Options *>(wrapped);
+    options.env = environment;
+    options.fail_if_options_file_error = false;
+}
+
+#else
+
+void flotilla_use_file_system(rocksdb_options_t *, flotilla_file_remover) {}
+
+#endif
