@@ -65,6 +65,9 @@ package let syncedBytesMax = 1 << 20
 /// the log behind them: they are synced as they are written while anybody waits for the log, and if there is more of them than this.
 package let passingBytesMax: UInt64 = 128 << 20
 
+/// An export is synced no further than this: on a slow disk more syncs would take longer than its receivers wait.
+package let pacedBytesMax: UInt64 = 4 << 30
+
 /// Makes a file's contents durable.
 package func syncFile(_ path: String) throws(EngineError) {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)

@@ -78,7 +78,8 @@ enum PortableExport {
             guard !builder.isEmpty else { return }
             let bytes = builder.finish()
             let name = "\(files.count).chunk"
-            try writeFile("\(directory)/\(name)", bytes, sync: tally.bytes > passingBytesMax || pace?.isShared == true)
+            let isInTheWay = tally.bytes > passingBytesMax || pace?.isShared == true
+            try writeFile("\(directory)/\(name)", bytes, sync: isInTheWay && tally.bytes <= pacedBytesMax)
             files.append(.init(name: name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes)))
         }
         let cursor = try snapshot.cursor(family, lower: [], upper: nil, reverse: false)

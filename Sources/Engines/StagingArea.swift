@@ -26,7 +26,7 @@ public final class StagingArea: Sendable {
 
     /// The same beside those who are served: neither the caller nor a sync on this disk waits for it.
     public func removeSoon(_ directory: String) {
-        let work: @Sendable () -> Void = { removeTree(directory, itself: true, by: GradualRemoval.remove) }
+        let work: @Sendable () -> Void = { GradualRemoval.remove(directory: directory) }
         do throws(EngineError) { try HostThread.detach(name: "remover", work) } catch { work() }
     }
 }

@@ -29,6 +29,12 @@ import Testing
         }
     }
 
+    @Test func whatWaitsToBeRemovedIsNeverMuchOfWhatIsFree() {
+        #expect(GradualRemoval.mayHold(512 << 20, beside: 8 << 30))
+        #expect(!GradualRemoval.mayHold(1, beside: 7 << 30))
+        #expect(!GradualRemoval.mayHold(20 << 30, beside: 9 << 30))
+    }
+
     @Test(arguments: EngineKind.durable) func anExportEndsWhenItsDiskBecomesShortOfRoom(kind: EngineKind) throws {
         try withTemporaryDirectory { directory in
             let (engine, family) = (try kind.open(directory), FamilyID(2))

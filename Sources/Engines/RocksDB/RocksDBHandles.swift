@@ -87,7 +87,8 @@
         package static let leftoverScanMicroseconds: UInt64 = 1_000_000
 
         private static let filterBits = 10.0
-        /// Tables in motion are written once and read twice from end to end, which costs by the block.
+        /// Tables in motion are written and read from end to end, which costs by the block. They keep their blocks until they are
+        /// compacted.
         private static let movingBlockBytes = 16 << 10
 
         /// Those of a database, for tables that are written beside it. The caller destroys them.

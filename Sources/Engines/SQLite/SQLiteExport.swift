@@ -18,8 +18,9 @@
             // Small pages are half empty with rows of 2 KiB, and large ones with a family of a few rows.
             let pageBytes = bytes < 1 << 20 ? 4_096 : 65_536
             do {
+                let isInTheWay = bytes > passingBytesMax || pace.isShared
                 let target = try SQLiteConnection(
-                    path: "\(directory)/\(name)", readOnly: false, isPassing: bytes <= passingBytesMax && !pace.isShared
+                    path: "\(directory)/\(name)", readOnly: false, isPassing: !isInTheWay || bytes > pacedBytesMax
                 )
                 // Nobody reads it before it is complete, and nobody keeps it after a crash.
                 try target.execute(

@@ -28,6 +28,8 @@
             /// First, since the file points at them.
             var methods: sqlite3_io_methods
             let base: sqlite3_io_methods
+            /// SQLite keeps it for as long as the file is open.
+            let path: UnsafePointer<CChar>?
             var unsyncedBytes = 0
         }
 
@@ -46,7 +48,7 @@
             var methods = usual
             if flags & SQLITE_OPEN_MAIN_DB != 0 { methods.xWrite = { SQLiteFiles.write($0, $1, $2, at: $3) } }
             if flags & SQLITE_OPEN_WAL != 0 { methods.xTruncate = { SQLiteFiles.cut($0, to: $1) } }
-            extra(file).initialize(to: Extra(methods: methods, base: usual))
+            extra(file).initialize(to: Extra(methods: methods, base: usual, path: path))
             file.pointee.pMethods = UnsafeRawPointer(extra(file)).assumingMemoryBound(to: sqlite3_io_methods.self)
             return code
         }
@@ -64,9 +66,12 @@
 
         /// To cut a log to its `journal_size_limit` only saves room: what lies behind its end is of no account.
         private static func cut(_ file: File?, to length: Int64) -> Int32 {
-            guard let usual = file.map(extra)?.pointee.base else { return SQLITE_MISUSE }
+            guard let extra = file.map(extra)?.pointee else { return SQLITE_MISUSE }
+            let (usual, free) = (extra.base, extra.path.flatMap { diskFreeBytes(String(cString: $0)) })
             var present: Int64 = 0
-            guard length > 0, usual.xFileSize(file, &present) == SQLITE_OK else { return usual.xTruncate(file, length) }
+            guard length > 0, usual.xFileSize(file, &present) == SQLITE_OK,
+                GradualRemoval.mayHold(UInt64(clamping: present), beside: free ?? 0)
+            else { return usual.xTruncate(file, length) }
             return usual.xTruncate(file, max(length, present - cutBytesMax))
         }
     }
