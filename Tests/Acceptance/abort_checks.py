@@ -90,8 +90,9 @@ def a_move_to_a_group_that_is_down_can_be_aborted(engine):
 def a_group_that_leaves_in_the_middle_of_a_move_takes_nothing_over(engine):
     with Cluster(engine, shards=2).up() as cluster:
         all_at(cluster, 100)
-        hold_activations(cluster, 101, 3000)
-        with Writers(cluster, count=4) as writers:
+        # Long enough for a busy machine to look twice and give the order.
+        hold_activations(cluster, 101, 8000)
+        with Writers(cluster, count=4, rest=0.02) as writers:
             wait_for("writes", lambda: writers.total() > 20)
             cluster.move(0, 101)
             staged(cluster, 0, 101)

@@ -18,17 +18,18 @@ from harness import (
 ENGINES = ["rocksdb", "lmdb", "sqlite", "mixed"]
 CHECKS = []
 
-Check = namedtuple("Check", "name function engine alone is_quick builds waits")
+Check = namedtuple("Check", "name function engine alone is_quick builds waits on_disk")
 
 
-def check(engines=ENGINES, alone=None, slow=None, builds=None, waits=False):
+def check(engines=ENGINES, alone=None, slow=None, builds=None, waits=False, on_disk=False):
     """Registers a check on each of the engines. `alone` says why nothing may run beside it, `slow` why --quick leaves it
     out; of the engines that has the first. `builds` names programs that scripts/build doesn't make; with an empty list the
-    check builds for itself, and waits until nobody else does. One that `waits` spends most of its time until something expires."""
+    check builds for itself, and waits until nobody else does. One that `waits` spends most of its time until something expires.
+    Files are where scripts/scratch says; one that is `on_disk` is about what a real disk does, or does to a node."""
     def register(function):
         for engine in engines:
             is_quick = slow is None and engine == engines[0]
-            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, is_quick, builds, waits))
+            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, is_quick, builds, waits, on_disk))
         return function
     return register
 
@@ -55,7 +56,7 @@ def moving_every_shard_there_and_back_loses_nothing(engine):
                 cluster.wait_replicas_agree(gid)
 
 
-@check()
+@check(on_disk=True)
 def appends_survive_kill_of_all_nodes_three_times(engine):
     with Cluster(engine, groups=(100,), shards=4).up() as cluster:
         for part in ("X1", "X2", "X3"):
@@ -68,7 +69,7 @@ def appends_survive_kill_of_all_nodes_three_times(engine):
             require(cluster.get("x") == "X1X2X3", f"the value is {cluster.get('x')!r}")
 
 
-@check()
+@check(on_disk=True)
 def killing_the_leader_under_writers_loses_and_doubles_nothing(engine):
     with Cluster(engine, groups=(100,), shards=4).up() as cluster:
         with Writers(cluster) as writers:
@@ -212,6 +213,7 @@ def a_wiped_node_does_not_vote_and_is_brought_back_by_replace(engine):
             cluster.put_many([(f"key{n}", f"y{round}") for n in range(500)])
         row = cluster.json("group", "status", "--node", wiped.address)[0]
         require(row["role"] == "Learner" and row["snapshotsInstalled"] == 0 and not row["healthy"], f"the wiped node: {row}")
+        require(row["conditionReason"] == "awaitsMembership", f"programs aren't told why it takes no part: {row}")
         # Without its vote two of three are no majority when one more is down.
         other.kill()
         code, _, err = cluster.cli("kv", "put", "k", "v", "--timeout", "3")
@@ -258,7 +260,7 @@ def a_controller_on_other_machines_is_followed(engine):
         require(not any(address in cluster.endpoints for address in asked.split(",")), "an old controller is still asked")
 
 
-@check(["rocksdb", "lmdb", "sqlite"])
+@check(["rocksdb", "lmdb", "sqlite"], on_disk=True)
 def a_measured_move_loses_no_operation(engine):
     """64 MiB under 16 writers: for how long nobody is answered is written down, and judged by no clock."""
     with Cluster(engine).up() as cluster:
@@ -373,7 +375,7 @@ def a_group_without_quorum_refuses_and_recovers(engine):
         require(cluster.get("k") in ("v", "w"), "the value is lost")
 
 
-@check(["mixed"], slow="it draws at random for a while")
+@check(["mixed"], slow="it draws at random for a while", on_disk=True)
 def kills_and_moves_at_random_lose_and_double_nothing(engine):
     seconds = float(os.environ.get("FLOTILLA_SOAK_SECONDS", "20"))
     seed = int(os.environ.get("FLOTILLA_SOAK_SEED", str(random.randrange(1 << 32))))
@@ -611,7 +613,7 @@ def the_counter_example_runs_and_reopens(engine):
         shutil.rmtree(path, ignore_errors=True)
 
 
-@check(["rocksdb"])
+@check(["rocksdb"], on_disk=True)
 def the_quick_start_runs_as_written(engine):
     """Fixed ports: in a network namespace of its own."""
     script = os.path.join(ROOT, "Tests", "Acceptance", "quickstart.sh")
@@ -619,7 +621,7 @@ def the_quick_start_runs_as_written(engine):
     require(done.returncode == 0, f"exit {done.returncode}: {done.stdout.decode()[-800:]} {done.stderr.decode()[-400:]}")
 
 
-@check(["mixed"], slow="it builds everything", builds=[])
+@check(["mixed"], slow="it builds everything", builds=[], on_disk=True)
 def the_demo_runs_through_without_a_terminal(engine):
     path = tempfile.mkdtemp(prefix="flotilla-accept-")
     try:

@@ -48,7 +48,7 @@ def a_member_that_missed_moves_catches_up(engine):
         require(cluster.contents() == keys, "contents differ")
 
 
-@check(["rocksdb", "lmdb", "sqlite"])
+@check(["rocksdb", "lmdb", "sqlite"], on_disk=True)
 def families_move_in_the_engines_own_form(engine):
     with Cluster(engine, shards=2, retain=200).up() as cluster:
         keys = [(f"key{number}", "x" * 500) for number in range(500)]
@@ -175,7 +175,7 @@ def engine_out_of_space(engine):
         require(is_right, f"exit {done.returncode}: {answer}")
 
 
-@check(["all"], slow="it runs every benchmark")
+@check(["all"], slow="it runs every benchmark", on_disk=True)
 def the_engine_benchmark_runs(engine):
     """Only that it runs: its figures on a loaded machine mean nothing."""
     done = subprocess.run(

@@ -26,7 +26,7 @@ int fdatasync(int file) { return slowly(SYS_fdatasync, file); }
 """
 
 
-@check(["mixed"], alone="it takes all that the machine has")
+@check(["mixed"], alone="it takes all that the machine has", on_disk=True)
 def a_move_converges_under_writers_at_full_rate(engine):
     with Cluster(engine, shards=2) as cluster:
         cluster.up(preloaded(cluster.path, SLOW_DISK))

@@ -349,7 +349,7 @@ def held(node):
     require(False, "/metrics doesn't say what is held")
 
 
-@check(alone="others would wait as long as its callers")
+@check(alone="others would wait as long as its callers", on_disk=True)
 def overload_slows_and_never_elects(engine):
     """More at once than can be worked off: everything is answered, later, and nobody loses office."""
     with Cluster(engine, groups=(100,), shards=8).up() as cluster:

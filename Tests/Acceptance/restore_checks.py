@@ -1,5 +1,6 @@
 """Backups become clusters, and one survivor goes on for a group that has lost its quorum."""
 
+import binascii
 import hashlib
 import json
 import os
@@ -126,7 +127,8 @@ def a_backup_becomes_a_cluster_on_another_engine(engine):
         old.put_many(list(keys.items()))
         shards = old.query()["shards"]
         session = rpc.Session()
-        owner = next(gid for gid in (100, 101) if owns(old, gid, b"once", session))
+        owner = shards[binascii.crc_hqx(b"once", 0) % 16384 * len(shards) // 16384]
+        rpc.append_at_leader(old, owner, b"once", b"once", session, 1)
         number = old.query()["config"]
         stop(old.nodes)
         archive = os.path.join(old.path, "backup")
@@ -173,15 +175,6 @@ def a_backup_becomes_a_cluster_on_another_engine(engine):
         done = subprocess.run([PROGRAM] + arguments, capture_output=True, timeout=60)
         text = done.stderr.decode()
         require(done.returncode == 1 and "belongs to cluster" in text, f"an old node: exit {done.returncode}: {text}")
-
-
-def owns(cluster, gid, key, session):
-    """Appends the key to itself at a group; false if another one owns it."""
-    import rpc
-    result = rpc.Kv(cluster.leader(gid).address)._call(rpc.kv_pb2.Request(
-        append=rpc.kv_pb2.Append(key=key, value=key), session=session.token, session_end_ms=session.end,
-        sequence=1, lowest_unanswered=1))
-    return result.WhichOneof("result") == "append" and result.append.length == len(key)
 
 
 @check()

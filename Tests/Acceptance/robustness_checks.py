@@ -364,7 +364,7 @@ def a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced(engine):
         cluster.wait_replicas_agree(100)
 
 
-@check(["rocksdb", "lmdb", "sqlite"], alone="beside others a leader may lose its office for want of processors")
+@check(["rocksdb", "lmdb", "sqlite"], alone="beside others a leader may lose its office for want of processors", on_disk=True)
 def large_values_depose_no_leader(engine):
     with Cluster(engine, groups=(100,), shards=1).up() as cluster:
         cluster.run("kv", "put", "warm", "up")

@@ -1,7 +1,8 @@
 """Runs checks side by side: each in a process of its own, whose output comes in one piece when it has ended.
 
 A check's process adopts whatever its check leaves running (Linux' subreapers) and ends it; the runner does the same for
-a process that didn't get that far. Everything temporary is in one directory of the runner's, which goes at the end.
+a process that didn't get that far. Everything temporary is in two directories of the runner's, one of them on the disk, which go
+at the end.
 """
 
 import ctypes
@@ -9,6 +10,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -240,6 +242,8 @@ class Runner:
         before = {number: signal.signal(number, self.stop) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         prctl(PR_SET_CHILD_SUBREAPER, 1)
         self.shared = tempfile.mkdtemp(prefix="flotilla-accept-")
+        scratch = subprocess.check_output([os.path.join(harness.ROOT, "scripts", "scratch")], text=True).rstrip("\n")
+        self.scratch = tempfile.mkdtemp(prefix="flotilla-accept-", dir=scratch)
         self.results = []
         try:
             longest = sorted(checks, key=seconds, reverse=True)
@@ -251,7 +255,8 @@ class Runner:
             self.side_by_side([check for check in longest if check.alone], 1)
         finally:
             self.end()
-            shutil.rmtree(self.shared, ignore_errors=True)
+            for directory in (self.shared, self.scratch):
+                shutil.rmtree(directory, ignore_errors=True)
             for number, handler in before.items():
                 signal.signal(number, handler)
         return self.results
@@ -277,7 +282,8 @@ class Runner:
                     break
                 waiting.remove(check)
                 number = len(self.results) + len(self.workers)
-                self.workers.append(Worker(check, os.path.join(self.shared, str(number)), self.shared))
+                place = self.shared if check.on_disk else self.scratch
+                self.workers.append(Worker(check, os.path.join(place, str(number)), self.shared))
             time.sleep(0.02)
             self.collect()
 

@@ -245,14 +245,21 @@ import Testing
             _ = call.heard(.stepped, &desk, now: now)
         }
         var (taken, last, gap) = (0, Milliseconds(2_000), Milliseconds(0))
-        for now in 2_000..<2_500 as Range<Milliseconds> {
-            while desk.brake.admits(1_000, to: 3, now: now) {
-                taken += 1_000
-                (gap, last) = (max(gap, now - last), now)
+        func write(during times: Range<Milliseconds>) {
+            for now in times {
+                while desk.brake.admits(1_000, to: 3, now: now) {
+                    taken += 1_000
+                    (gap, last) = (max(gap, now - last), now)
+                }
             }
         }
-        #expect(taken == 40_000)
+        write(during: 2_000..<2_312)
+        #expect(taken == 30_000, "three quarters come evenly")
         #expect(gap <= 13, "a fortieth of half the round before")
+        write(during: 2_312..<2_500)
+        #expect(taken == 36_000, "a tenth is left for a round that takes longer")
+        write(during: 2_500..<4_000)
+        #expect(taken == 40_000)
     }
 
     /// The log may be long: whoever waits for the next round to begin is slowed for that round.
