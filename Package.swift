@@ -4,6 +4,7 @@
 // scripts/arrows checks that manifest, page and code agree:
 //
 //   C libraries <- Engines <- RaftLog <- RaftHost; Bytes <- RaftLog
+//   Identifiers <- Engines, RaftLog, Keyspace
 //   Bytes, Telemetry <- Keyspace <- Wire <- Client <- Bench
 //   Keyspace <- ClientCore <- Client, Server; Keyspace <- RESP <- Server; Client <- Server
 //   Admission <- HTTPService <- Server
@@ -73,13 +74,16 @@ var targets: [Target] = [
     // Bytes as numbers and text, and as keys that sort.
     .target(name: "Bytes", swiftSettings: settings),
 
+    // What both the storage and the clients call a group.
+    .target(name: "Identifiers", swiftSettings: settings),
+
     // What clients and servers say to each other, as plain values: groups, shards, the shard map, requests, answers.
-    .target(name: "Keyspace", dependencies: ["Bytes", "Telemetry"], swiftSettings: settings),
+    .target(name: "Keyspace", dependencies: ["Bytes", "Identifiers", "Telemetry"], swiftSettings: settings),
     .testTarget(name: "KeyspaceTests", dependencies: ["Bytes", "Keyspace"], swiftSettings: tests),
 
     // What a client decides: whom to ask, how often, when to wait, and what can be said at the end. Pure.
     .target(name: "ClientCore", dependencies: ["Bytes", "Keyspace"], swiftSettings: settings),
-    .testTarget(name: "ClientCoreTests", dependencies: ["ClientCore", "Keyspace"], swiftSettings: settings),
+    .testTarget(name: "ClientCoreTests", dependencies: ["ClientCore", "Keyspace"], swiftSettings: tests),
 
     // Durations and counts, and how Prometheus reads them.
     .target(name: "Telemetry", swiftSettings: settings),
@@ -89,7 +93,7 @@ var targets: [Target] = [
     .target(
         name: "Engines",
         dependencies: [
-            "CChecksum",
+            "CChecksum", "Identifiers",
             .target(name: "CMemtable", condition: .when(traits: ["RocksDB"])),
             .target(name: "CRocksDB", condition: .when(traits: ["RocksDB"])),
             .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
@@ -130,7 +134,7 @@ var targets: [Target] = [
     .target(name: "WriteRecorder", path: "Tests/WriteRecorder", publicHeadersPath: "include"),
 
     // Raft: the pure core and replica driver, and the shell that runs them.
-    .target(name: "RaftLog", dependencies: ["Bytes", "Engines", deque], swiftSettings: settings),
+    .target(name: "RaftLog", dependencies: ["Bytes", "Engines", "Identifiers", deque], swiftSettings: settings),
     .target(name: "RaftHost", dependencies: ["RaftLog", "Engines"], swiftSettings: settings),
     .testTarget(
         name: "RaftLogTests", dependencies: ["Bytes", "RaftLog", "RaftHost", "Engines", "Simulator"],
@@ -148,7 +152,7 @@ var targets: [Target] = [
         swiftSettings: settings),
     .testTarget(
         name: "ShardingTests", dependencies: ["Keyspace", "Bytes", "Sharding", "RaftLog", "Engines", "Telemetry"],
-        swiftSettings: settings),
+        swiftSettings: tests),
 
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
@@ -185,7 +189,7 @@ var targets: [Target] = [
         path: "Tests/InspectFixtures", swiftSettings: settings),
     .executableTarget(
         name: "snapshot-tool",
-        dependencies: ["Keyspace", "InspectCommands", "InspectFixtures", "Engines", argumentParser],
+        dependencies: ["CommandSupport", "Keyspace", "InspectCommands", "InspectFixtures", "Engines", argumentParser],
         path: "Tests/SnapshotTool",
         swiftSettings: settings),
     .executableTarget(

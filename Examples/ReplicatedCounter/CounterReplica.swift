@@ -5,7 +5,7 @@ import RaftLog
 
 /// One replica of the counter: a disk, and while it runs, the host that works on it.
 final class CounterReplica {
-    static let gid: UInt64 = 1
+    static let gid: GroupID = 1
 
     let id: ReplicaID
     private let disk: Disk

@@ -28,7 +28,7 @@ enum Disk {
         return .memory(MemoryEngine(), randomIncarnation(), staging: StagingArea(staging))
     }
 
-    func mount(gid: UInt64, replica: ReplicaID) throws(EngineError) -> Mounted {
+    func mount(gid: GroupID, replica: ReplicaID) throws(EngineError) -> Mounted {
         switch self {
         case .directory(let path, let kind):
             // Makes the directory, or refuses it if it belongs to another replica, group or engine.

@@ -272,6 +272,9 @@ package struct KvCall: Sendable {
         guard renewals < Self.renewalsMax else {
             return finish(.failed(CallFailure(.unavailable, error.message)), &state)
         }
+        invariant(
+            !(changes && mayHaveRun),
+            "a write that may have been executed gets another session, after \(renewals) others")
         renewals += 1
         failures = 0
         state.sessions.follow(error.logTime, refusing: write, wall: wall(now))

@@ -1,5 +1,6 @@
 internal import FoundationEssentials
 internal import Glibc
+@_exported public import Identifiers
 internal import Synchronization
 
 /// Who a directory belongs to: the file `FLOTILLA`, read before anything else is touched.
@@ -13,7 +14,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
     public var engine: EngineKind
     /// "controller" or "group".
     public var role: String
-    public var groupId: UInt64
+    public var groupId: GroupID
     public var nodeId: UInt64
     /// 32 hexadecimal digits, drawn when the directory was made.
     public var incarnation: String
@@ -28,7 +29,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
     public var movedTo: String?
 
     public init(
-        engine: EngineKind, role: String, groupId: UInt64, nodeId: UInt64, incarnation: String,
+        engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String,
         format: Int = formatNewest
     ) {
         self.format = format
@@ -110,7 +111,7 @@ public final class NodeDirectory: Sendable {
     ///
     /// - Parameter incarnation: 32 hexadecimal digits for a new directory.
     public static func open(
-        _ path: String, engine: EngineKind, role: String, groupId: UInt64, nodeId: UInt64, incarnation: String
+        _ path: String, engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String
     ) throws(EngineError) -> NodeDirectory {
         if let present = try identity(at: path) {
             try check(present, at: path, engine: engine, role: role, groupId: groupId, nodeId: nodeId)
@@ -150,7 +151,8 @@ public final class NodeDirectory: Sendable {
 
     /// Whether a server may run on it as this node.
     private static func check(
-        _ present: DirectoryIdentity, at path: String, engine: EngineKind, role: String, groupId: UInt64, nodeId: UInt64
+        _ present: DirectoryIdentity, at path: String, engine: EngineKind, role: String, groupId: GroupID,
+        nodeId: UInt64
     ) throws(EngineError) {
         if (present.engine, present.role, present.groupId, present.nodeId) != (engine, role, groupId, nodeId) {
             let wanted = DirectoryIdentity(

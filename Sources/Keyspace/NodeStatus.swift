@@ -135,8 +135,8 @@ public struct NodeStatus: Sendable, Equatable {
 
     public var engine = ""
     public var version = ""
-    /// Why it doesn't take part; empty if it does.
-    public var condition = ""
+    /// Why it doesn't take part; `nil` if it does.
+    public var obstacle: Obstacle?
     /// Unix milliseconds at which the process began, by its own clock; 0 if unknown.
     public var startedAt: UInt64 = 0
     /// How far the machine's wall clock is ahead of the one that the node goes by, in milliseconds: it has jumped.
@@ -177,7 +177,7 @@ public struct NodeStatus: Sendable, Equatable {
         gid: GroupID, id: UInt64, address: String, role: Role, term: UInt64, commitIndex: UInt64, lastApplied: UInt64,
         firstIndex: UInt64, lastIndex: UInt64, leaderID: UInt64?, storageBytes: UInt64 = 0,
         storageCapacity: UInt64 = 0, storageFree: UInt64 = 0, filesystem: String = "", reusableBytes: UInt64 = 0,
-        isShortOfSpace: Bool = false, engine: String = "", version: String = "", condition: String = "",
+        isShortOfSpace: Bool = false, engine: String = "", version: String = "", obstacle: Obstacle? = nil,
         snapshotsInstalled: UInt64 = 0, snapshotsSent: UInt64 = 0, startedAt: UInt64 = 0, httpAddress: String = "",
         members: [Member] = [], peers: [Peer] = [], shards: [ShardStatus] = [], transfers: [Transfer] = [],
         operations: [Operation] = [], fsync: DurationHistogram = DurationHistogram(), leaderChanges: UInt64 = 0,
@@ -203,7 +203,7 @@ public struct NodeStatus: Sendable, Equatable {
         self.snapshotsSent = snapshotsSent
         self.engine = engine
         self.version = version
-        self.condition = condition
+        self.obstacle = obstacle
         self.startedAt = startedAt
         self.httpAddress = httpAddress
         self.storageBytes = storageBytes
@@ -221,7 +221,7 @@ public struct NodeStatus: Sendable, Equatable {
     /// Whom it takes for its group's leader.
     public var namedLeader: UInt64? { role == .leader ? id : leaderID }
     /// Whether it is a working member of its group.
-    public var takesPart: Bool { condition.isEmpty && role != .unknown }
+    public var takesPart: Bool { obstacle == nil && role != .unknown }
 }
 
 /// How often a key is asked for, about.

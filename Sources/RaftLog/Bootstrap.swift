@@ -1,5 +1,6 @@
 public import Bytes
 public import Engines
+@_exported public import Identifiers
 
 /// The first membership of a group, agreed before its first election.
 ///
@@ -8,12 +9,12 @@ public import Engines
 public struct BootstrapRecord: Sendable, Equatable {
     /// Empty for the controller, whose record's hash becomes the cluster's id.
     public var clusterID: [UInt8]
-    public var gid: UInt64
+    public var gid: GroupID
     public var membership: Membership
     /// What the founders agreed on beyond themselves (the controller: the number of shards).
     public var parameters: [UInt8]
 
-    public init(clusterID: [UInt8], gid: UInt64, membership: Membership, parameters: [UInt8] = []) {
+    public init(clusterID: [UInt8], gid: GroupID, membership: Membership, parameters: [UInt8] = []) {
         self.clusterID = clusterID
         self.gid = gid
         self.membership = membership
@@ -28,7 +29,7 @@ public struct BootstrapRecord: Sendable, Equatable {
         var writer = ByteWriter()
         writer.byte(1)
         writer.blob(clusterID)
-        writer.varint(gid)
+        writer.varint(gid.rawValue)
         writer.blob(membership.encoded)
         writer.blob(parameters)
         return writer.bytes
@@ -38,7 +39,7 @@ public struct BootstrapRecord: Sendable, Equatable {
         var reader = ByteReader(encoded, place: "bootstrap record")
         guard try reader.byte() == 1 else { throw CodingError("bootstrap record (unknown version)") }
         clusterID = try reader.blob()
-        gid = try reader.varint()
+        gid = GroupID(try reader.varint())
         membership = try Membership(encoded: try reader.blob())
         parameters = try reader.blob()
         try reader.finish()

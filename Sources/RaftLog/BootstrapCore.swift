@@ -26,13 +26,13 @@ public struct BootstrapCore: Sendable {
     private let incarnation: Incarnation
     private let addresses: [ReplicaID: String]
     private let clusterID: [UInt8]
-    private let gid: UInt64
+    private let gid: GroupID
     private let parameters: [UInt8]
     private var collected: [ReplicaID: Incarnation] = [:]
     private var confirmed: Set<ReplicaID> = []
 
     public init(
-        own: ReplicaID, incarnation: Incarnation, addresses: [ReplicaID: String], clusterID: [UInt8], gid: UInt64,
+        own: ReplicaID, incarnation: Incarnation, addresses: [ReplicaID: String], clusterID: [UInt8], gid: GroupID,
         parameters: [UInt8]
     ) {
         self.own = own

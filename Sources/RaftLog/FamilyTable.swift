@@ -40,10 +40,10 @@ public final class FamilyTable: Sendable {
         state = Mutex(State(next: next, limit: next))
     }
 
-    private static func groupKey(_ gid: UInt64) -> [UInt8] { Array("group/".utf8) + bigEndianBytes(gid) }
+    private static func groupKey(_ gid: GroupID) -> [UInt8] { Array("group/".utf8) + bigEndianBytes(gid.rawValue) }
 
     /// The group's layout; made, durably, if it doesn't exist.
-    public func layout(of gid: UInt64) throws(EngineError) -> GroupLayout {
+    public func layout(of gid: GroupID) throws(EngineError) -> GroupLayout {
         let snapshot = try engine.snapshot()
         defer { snapshot.close() }
         if let present = try Self.layout(of: gid, in: snapshot) { return present }
@@ -57,12 +57,12 @@ public final class FamilyTable: Sendable {
     }
 
     /// The layout of a group that a directory holds, read without changing anything; `nil` if it holds none.
-    public static func layout(of gid: UInt64, in view: any ReadView) throws(EngineError) -> GroupLayout? {
+    public static func layout(of gid: GroupID, in view: any ReadView) throws(EngineError) -> GroupLayout? {
         guard let row = try view.get(node, key: groupKey(gid)) else { return nil }
         return try layout(gid, row)
     }
 
-    private static func layout(_ gid: UInt64, _ row: [UInt8]) throws(EngineError) -> GroupLayout {
+    private static func layout(_ gid: GroupID, _ row: [UInt8]) throws(EngineError) -> GroupLayout {
         let numbers = row.withUnsafeBytes { bytes in
             (bigEndianNumber(bytes), bigEndianNumber(UnsafeRawBufferPointer(rebasing: bytes.dropFirst(8))))
         }
@@ -73,10 +73,10 @@ public final class FamilyTable: Sendable {
     /// The groups of a directory, ordered by gid.
     public static func layouts(in view: any ReadView) throws(EngineError) -> [GroupLayout] {
         let prefix = Array("group/".utf8)
-        var rows: [(gid: UInt64, row: [UInt8])] = []
+        var rows: [(gid: GroupID, row: [UInt8])] = []
         try view.scan(node, lower: prefix, upper: successor(ofPrefix: prefix)) { key, value in
             let gid = bigEndianNumber(UnsafeRawBufferPointer(rebasing: key.dropFirst(prefix.count)))
-            if let gid { rows.append((gid, Array(value))) }
+            if let gid { rows.append((GroupID(gid), Array(value))) }
             return true
         }
         var layouts: [GroupLayout] = []

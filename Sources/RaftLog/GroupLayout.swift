@@ -6,11 +6,11 @@ public import Engines
 /// The meta family holds, by their first byte, rows that are this replica's own and rows that are replicated;
 /// a Raft snapshot carries the replicated ones and never touches the others.
 public struct GroupLayout: Sendable, Equatable {
-    public let gid: UInt64
+    public let gid: GroupID
     public let log: FamilyID
     public let meta: FamilyID
 
-    public init(gid: UInt64, log: FamilyID, meta: FamilyID) {
+    public init(gid: GroupID, log: FamilyID, meta: FamilyID) {
         self.gid = gid
         self.log = log
         self.meta = meta
@@ -60,7 +60,7 @@ public struct GroupLayout: Sendable, Equatable {
     }
 
     private func checksum(_ index: LogIndex, _ rest: ArraySlice<UInt8>) -> UInt32 {
-        var place = (gid.littleEndian, index.littleEndian)
+        var place = (gid.rawValue.littleEndian, index.littleEndian)
         let seed = withUnsafeBytes(of: &place) { crc32c($0) }
         return rest.withUnsafeBytes { crc32c($0, continuing: seed) }
     }

@@ -45,7 +45,7 @@ extension GroupLayout {
     /// Nothing if the row isn't what `logValue` wrote at this index.
     private func row(_ index: LogIndex, _ value: UnsafeRawBufferPointer) -> LogRow? {
         guard value.count >= 7 else { return nil }
-        var place = (gid.littleEndian, index.littleEndian)
+        var place = (gid.rawValue.littleEndian, index.littleEndian)
         let rest = UnsafeRawBufferPointer(rebasing: value.dropFirst(4))
         let crc = crc32c(rest, continuing: withUnsafeBytes(of: &place) { crc32c($0) })
         guard UInt32(littleEndian: value.loadUnaligned(as: UInt32.self)) == crc else { return nil }
@@ -73,5 +73,5 @@ extension GroupLayout {
     }
 
     /// "controller" or "group 7".
-    public var title: String { gid == 0 ? "controller" : "group \(gid)" }
+    public var title: String { gid == .controller ? "controller" : "group \(gid)" }
 }

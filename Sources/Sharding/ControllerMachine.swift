@@ -111,6 +111,12 @@ public struct ControllerMachine: StateMachine {
         invariant(
             map == nil || (map?.shardCount == changed.shardCount && map?.clusterID == changed.clusterID),
             "map \(changed.number) would be another cluster's: \(changed.shardCount) shards")
+        for (before, after) in zip(map?.shards ?? [], changed.shards) where plant == nil {
+            invariant(
+                after.epoch >= before.epoch,
+                "map \(changed.number) takes a shard of group \(before.gid) back from epoch \(before.epoch) to \(after.epoch)"
+            )
+        }
         let family: FamilyID
         if let mapped = context.families[Self.configsFamily] {
             family = mapped

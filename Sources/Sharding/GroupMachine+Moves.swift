@@ -109,6 +109,9 @@ extension GroupMachine {
         switch served(for: shard) {
         case .over(let reply): return reply
         case .served(var record):
+            invariant(
+                shard.epoch > record.rejectedEpoch,
+                "\(shard) is to be frozen, and moves up to epoch \(record.rejectedEpoch) were ended")
             // Of a move that came to nothing.
             if record.tracking?.epoch != shard.epoch { endTracking(&record, shard, in: &context) }
             record.state = .frozen(to: target, epoch: shard.epoch)
@@ -166,6 +169,9 @@ extension GroupMachine {
             return .outOfStep("shard \(shard.shard) is here under epoch \(record.epoch)")
         }
         guard shard.epoch > record.rejectedEpoch || record != shards[shard.shard] else { return .stepped }
+        if case .frozen(let target, let epoch) = record.state {
+            invariant(epoch != shard.epoch, "\(shard) is given up alone, and is frozen for group \(target)")
+        }
         record.rejectedEpoch = max(record.rejectedEpoch, shard.epoch)
         endTracking(&record, shard, in: &context)
         setRecord(shard.shard, record)

@@ -170,7 +170,12 @@ public struct GroupMachine: StateMachine {
         dirtySessions.removeAll(keepingCapacity: true)
         if sessions.count > SessionLimits.cacheMax { sessions.removeAll(keepingCapacity: true) }
         for shard in dirtyShards.sorted() {
-            if let record = shards[shard] { context.setStateRow(ShardRecord.key(shard), record.encoded) }
+            guard let record = shards[shard] else { continue }
+            invariant(
+                tracked.contains(shard) == (record.tracking != nil),
+                "changes of shard \(shard) are noted: \(tracked.contains(shard)); it is being copied: \(record.tracking != nil)"
+            )
+            context.setStateRow(ShardRecord.key(shard), record.encoded)
         }
         dirtyShards.removeAll(keepingCapacity: true)
     }
@@ -208,6 +213,9 @@ public struct GroupMachine: StateMachine {
     }
 
     mutating func setRecord(_ shard: ShardID, _ record: ShardRecord) {
+        let before = shards[shard]?.epoch ?? 0
+        invariant(
+            record.epoch >= before || plant != nil, "shard \(shard) goes back from epoch \(before) to \(record.epoch)")
         shards[shard] = record
         dirtyShards.insert(shard)
         if record.tracking == nil { tracked.remove(shard) } else { tracked.insert(shard) }
@@ -223,6 +231,10 @@ public struct GroupMachine: StateMachine {
         _ shard: ShardID, _ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, at index: LogIndex,
         in context: inout ApplyContext
     ) throws(EngineError) {
+        // Rows of sessions may follow a freeze in its batch.
+        invariant(
+            key.first != ShardRows.user || shards[shard]?.state == .serving || plant != nil,
+            "entry \(index) changes a key of shard \(shard), which is \(String(describing: shards[shard]?.state))")
         if tracked.contains(shard) { try noteChange(of: shard, family, key, value, at: index, in: &context) }
         if let value { context.put(family, key, value) } else { context.delete(family, key) }
     }
@@ -283,6 +295,10 @@ public struct GroupMachine: StateMachine {
         guard row.hasRoom || stamp.sequence == row.lowest else {
             return .failure(.busy("the session has \(row.answers.count) unanswered writes in shard \(shard)"))
         }
+        invariant(
+            stamp.sequence >= row.lowest,
+            "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(row.lowest) are forgotten"
+        )
         let result = try execute(&self, shard, family, &context)
         // The row is kept after a refusal too: a session that is counted has one.
         if case .success(let answer) = result, !(plant == .forgetsDeletes && answer.isOfDelete) {
@@ -377,9 +393,9 @@ public struct GroupMachine: StateMachine {
         let expired = indexes[shard]?.takeEnded(by: deadline, limit: SessionLimits.evictionsMax) ?? []
         guard !expired.isEmpty else { return }
         for entry in expired {
-            invariant(
-                entry.end <= deadline, "a session of shard \(shard) ends at \(entry.end), and log time is \(now)")
             let key = SessionKey(shard: shard, token: entry.token)
+            let end = sessions[key]?.end ?? entry.end
+            invariant(end <= now || plant != nil, "a session of shard \(shard) ends at \(end), and log time is \(now)")
             try setRow(shard, family, SessionEndRow.key(entry.end, entry.token), nil, at: index, in: &context)
             // A row that no batch has written yet goes as one that was written: a copy may have it from another replica.
             try flush(key, in: &context)

@@ -236,9 +236,6 @@ public enum ShardRows {
 
     static func value(ofRecord record: [UInt8]) -> [UInt8] { Array(record.dropFirst(headerBytes(record.first))) }
 
-    /// Bytes of a record's value.
-    static func valueBytes(ofRecord record: [UInt8]) -> Int { max(0, record.count - headerBytes(record.first)) }
-
     /// The value of a record in place.
     public static func value(ofRecord record: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: record.dropFirst(headerBytes(record.first)))

@@ -133,7 +133,7 @@ public struct Simulation {
     var trial = TrialState()
     var nextNumber: UInt64 = 1
     var requests = 0
-    var layoutGroup: UInt64 { 7 }
+    var layoutGroup: GroupID { 7 }
     var electionTimeout: UInt64 { knobs.driver.core.electionTimeout }
 
     init(_ options: Options, trace: ((String) -> Void)?) {

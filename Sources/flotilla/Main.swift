@@ -1,11 +1,12 @@
 import CProcess
+import Glibc
 import Verbs
 
 @main
 enum Main {
     static func main() async {
         processBegins()
-        Program.prepare()
-        await Program.main()
+        Program.prepare { _exit($0) }
+        exit(await Program.main())
     }
 }

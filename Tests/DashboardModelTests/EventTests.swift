@@ -74,9 +74,9 @@ import Testing
 
     @Test func aNodeComplainsAndStops() {
         var cluster = observed()
-        cluster.change(100, 1) { $0.condition = "its disk was wiped" }
+        cluster.change(100, 1) { $0.obstacle = .init(.awaitsMembership, "its disk was wiped") }
         cluster.observe()
-        cluster.change(100, 1) { $0.condition = "" }
+        cluster.change(100, 1) { $0.obstacle = nil }
         cluster.observe()
         #expect(
             cluster.events(.condition).map(\.text)

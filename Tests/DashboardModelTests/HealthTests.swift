@@ -24,7 +24,7 @@ import Testing
         var cluster = ClusterFixture()
         cluster.fail(100, 1)
         cluster.change(100, 2) { $0.leaderID = nil }
-        cluster.change(101, 1) { $0.condition = "waiting for node 2" }
+        cluster.change(101, 1) { $0.obstacle = .init(.awaitsFounders, "waiting for node 2") }
         cluster.change(101, 2) { $0.leaderID = 1 }
         cluster.observe()
         #expect(try cluster.node(100, 0).healthy)
@@ -80,7 +80,7 @@ import Testing
         cluster.observe()
         #expect(cluster.model.metrics().underReplicated == [100])
         #expect(cluster.model.metrics().withoutQuorum == [])
-        cluster.change(100, 2) { $0.condition = "its disk was wiped" }
+        cluster.change(100, 2) { $0.obstacle = .init(.awaitsMembership, "its disk was wiped") }
         cluster.observe()
         // Others may reach those who don't answer here.
         #expect(cluster.model.metrics().withoutQuorum == [], "its leader would have stepped down")

@@ -191,7 +191,7 @@ import Testing
     @Test func sentencesEnd() throws {
         var cluster = ClusterFixture()
         cluster.fail(100, 1, String(repeating: "é", count: 100_000))
-        cluster.change(100, 2) { $0.condition = String(repeating: "x", count: 100_000) }
+        cluster.change(100, 2) { $0.obstacle = .init(.awaitsMembership, String(repeating: "x", count: 100_000)) }
         cluster.configFailure = nil
         cluster.observe()
         #expect(try #require(try cluster.node(100, 1).error).utf8.count < 510)

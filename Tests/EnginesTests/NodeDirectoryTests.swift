@@ -212,7 +212,7 @@ import Testing
 
 extension NodeDirectoryTests {
     private func open(
-        _ path: String, _ kind: EngineKind = .sqlite, role: String = "group", group: UInt64 = 7, node: UInt64 = 1,
+        _ path: String, _ kind: EngineKind = .sqlite, role: String = "group", group: GroupID = 7, node: UInt64 = 1,
         incarnation: String = Self.incarnation
     ) throws -> NodeDirectory {
         try NodeDirectory.open(

@@ -7,7 +7,7 @@ import Sharding
 /// Stopped nodes with a little of everything, made by the very code that makes a server's: applied commands, sessions,
 /// a frozen shard, a staged one, decisions, a log that was compacted. The same bytes on every engine and every time.
 public enum NodeFixture {
-    public static let gid: UInt64 = 7
+    public static let gid: GroupID = 7
     public static let shardCount = 4
     public static let clusterID = [UInt8](repeating: 0xc1, count: 16)
     /// Unix milliseconds: the stamps of all entries.
@@ -109,12 +109,12 @@ public enum NodeFixture {
                 var manifests: [FamilyManifest] = []
                 for (number, family) in families.enumerated() {
                     let place = try writer.makeFamily(
-                        role: directory.identity.role, gid: GroupID(layout.gid), number: number)
+                        role: directory.identity.role, gid: layout.gid, number: number)
                     manifests.append(
                         try engine.export(family, from: view, format: ChunkFormat.portable, to: place))
                 }
                 try writer.add(
-                    role: directory.identity.role, gid: GroupID(layout.gid), nodeId: directory.identity.nodeId,
+                    role: directory.identity.role, gid: layout.gid, nodeId: directory.identity.nodeId,
                     engine: engine.kind, header: header, families: manifests)
             }
             view.close()
@@ -154,7 +154,7 @@ private final class Node<Machine: StateMachine> {
     private var storage: GroupStorage<Machine>
     private var serial: UInt64 = 0
 
-    init(_ path: String, _ kind: EngineKind, role: String, gid: UInt64, machine: Machine) throws {
+    init(_ path: String, _ kind: EngineKind, role: String, gid: GroupID, machine: Machine) throws {
         let life = String(repeating: role == "controller" ? "0c" : "07", count: 16)
         directory = try NodeDirectory.open(
             path, engine: kind, role: role, groupId: gid, nodeId: 1, incarnation: life)
@@ -167,7 +167,7 @@ private final class Node<Machine: StateMachine> {
             members.append(
                 Member(
                     id: ReplicaID(number), address: "localhost:700\(number)",
-                    incarnation: number == 1 ? own : Incarnation(high: gid, low: number),
+                    incarnation: number == 1 ? own : Incarnation(high: gid.rawValue, low: number),
                     standing: number == 3 ? .learner : .voter))
         }
         var batch = WriteBatch()

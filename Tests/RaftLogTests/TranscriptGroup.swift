@@ -52,7 +52,7 @@ final class TranscriptGroup {
     var isolated: Set<ReplicaID> = []
     /// What has happened since the transcript last looked.
     var lines: [String] = []
-    static let gid: UInt64 = 7
+    static let gid: GroupID = 7
 
     init(configuration: ReplicaDriver.Configuration) { self.configuration = configuration }
 

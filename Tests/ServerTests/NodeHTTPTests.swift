@@ -26,7 +26,7 @@ import Testing
         #expect(await answer("/readyz", status()).status == 200)
         #expect(await answer("/readyz", status { $0.leaderID = nil }).status == 503)
         #expect(await answer("/readyz", status { $0.role = .learner }).status == 503)
-        #expect(await answer("/readyz", status { $0.condition = "waiting" }).status == 503)
+        #expect(await answer("/readyz", status { $0.obstacle = .init(.awaitsFounders, "waiting") }).status == 503)
         #expect(await answer("/readyz", status { $0.lastApplied = 4_000 }).status == 200)
         #expect(await answer("/readyz", status { $0.lastApplied = 3_999 }).status == 503)
         #expect(await answer("/readyz", failure: "the disk is broken", status()).status == 503)

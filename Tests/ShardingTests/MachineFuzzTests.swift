@@ -86,11 +86,11 @@ private final class FuzzedReplica<Machine: StateMachine> {
         self.engine = engine
         self.make = make
         families = try FamilyTable(engine: engine)
-        layout = try families.layout(of: gid.rawValue)
+        layout = try families.layout(of: gid)
         var batch = WriteBatch()
         let member = Member(
             id: ReplicaID(1), address: "n1", incarnation: Incarnation(high: 1, low: 1), standing: .voter)
-        BootstrapRecord(clusterID: [1], gid: gid.rawValue, membership: Membership(members: [member])).write(
+        BootstrapRecord(clusterID: [1], gid: gid, membership: Membership(members: [member])).write(
             to: layout, in: &batch)
         try engine.write(batch, durability: .synced)
         storage = try GroupStorage.open(layout, machine: make(), in: engine.snapshot()).storage

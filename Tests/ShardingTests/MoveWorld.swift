@@ -30,9 +30,9 @@ final class MoveWorld {
             self.gid = gid
             self.id = ReplicaID(id)
             families = try FamilyTable(engine: engine)
-            layout = try families.layout(of: gid.rawValue)
+            layout = try families.layout(of: gid)
             var batch = WriteBatch()
-            BootstrapRecord(clusterID: MoveWorld.clusterID, gid: gid.rawValue, membership: membership).write(
+            BootstrapRecord(clusterID: MoveWorld.clusterID, gid: gid, membership: membership).write(
                 to: layout, in: &batch)
             try engine.write(batch, durability: .synced)
             storage = try GroupStorage.open(layout, machine: GroupMachine(), in: engine.snapshot()).storage

@@ -21,7 +21,7 @@ import Testing
                 controllers: gid == .controller ? [] : ["127.0.0.1:1"], directory: "d"))
     }
 
-    private static func record(_ founders: Int = 3, gid: UInt64 = 5) -> BootstrapRecord {
+    private static func record(_ founders: Int = 3, gid: GroupID = 5) -> BootstrapRecord {
         let members = (0..<UInt64(founders)).map { id in
             Member(id: ReplicaID(id), address: "127.0.0.1:\(100 + id)", incarnation: life(id), standing: .voter)
         }

@@ -2,6 +2,7 @@
 // `flotilla snapshot`, and it starts itself again to read.
 
 import ArgumentParser
+import CommandSupport
 import Engines
 import Foundation
 import InspectCommands
@@ -78,4 +79,5 @@ extension SnapshotTool {
 
 // As the program does: a reader of our output that goes away is no reason to die with a signal.
 signal(SIGPIPE, SIG_IGN)
+ProcessEnd.goes { _exit($0) }
 SnapshotTool.main()

@@ -15,7 +15,7 @@ package func tidying<Result>(
         ending.withLock { _ in
             guard discard() else { return }
             note("flotilla: interrupted; nothing was kept")
-            _exit(128 + number)
+            ProcessEnd.now(128 + number)
         }
     }
     defer { signals.end() }

@@ -8,16 +8,21 @@ import Server
 /// One program under several names: `flotilla` with its verbs, and eRaft's programs, which are links to it.
 package enum Program {
     /// Comes before anything that waits: threads have files, and one could take the place of a standard stream that is closed.
-    package static func prepare() { StandardStreams.prepare() }
+    ///
+    /// - Parameter end: see `ProcessEnd`.
+    package static func prepare(endingBy end: @escaping @Sendable (Int32) -> Never) {
+        ProcessEnd.goes(by: end)
+        StandardStreams.prepare()
+    }
 
-    /// Carries out what the command line says, and ends the process. After `prepare`.
-    package static func main() async -> Never {
+    /// Carries out what the command line says, and returns the exit code. After `prepare`.
+    package static func main() async -> Int32 {
         // A reader of our output that goes away is no reason to die with a signal.
         signal(SIGPIPE, SIG_IGN)
         // Who started us may ignore how its children end; we must hear it of ours.
         signal(SIGCHLD, SIG_DFL)
         FlotillaClient.prepareProcess()
-        exit(await run(ArgumentText.commandLine()))
+        return await run(ArgumentText.commandLine())
     }
 
     /// Carries out the command, and says what came of it: its exit code.

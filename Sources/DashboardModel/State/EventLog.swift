@@ -48,12 +48,11 @@ extension EventLog {
         if after.hasRestarted {
             add(.nodeRestarted, .warning, group: after.gid, node: after.id, "\(name) was started anew")
         }
-        let condition = before?.report?.condition ?? ""
-        if report.condition != condition {
-            if report.condition.isEmpty {
-                add(.condition, .info, group: after.gid, node: after.id, "\(name) takes part again")
+        if report.obstacle != before?.report?.obstacle {
+            if let obstacle = report.obstacle {
+                add(.condition, .warning, group: after.gid, node: after.id, "\(name): \(obstacle.sentence)")
             } else {
-                add(.condition, .warning, group: after.gid, node: after.id, "\(name): \(report.condition)")
+                add(.condition, .info, group: after.gid, node: after.id, "\(name) takes part again")
             }
         }
         if report.isShortOfSpace != before?.report?.isShortOfSpace ?? false {

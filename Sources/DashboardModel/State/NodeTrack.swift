@@ -43,7 +43,7 @@ struct NodeTrack: Sendable, Equatable {
             error = why.isEmpty ? "no answer" : why.clipped
             if downSince == nil { downSince = now }
         case .answered(var answer):
-            answer.condition = answer.condition.clipped
+            answer.obstacle = answer.obstacle.map { .init($0.reason, $0.sentence.clipped) }
             if let report, let lastSeen, report.id == answer.id {
                 hasRestarted = Self.isAnotherLife(answer, than: report)
                 let hasTimes = answer.takenAt != 0 && report.takenAt != 0

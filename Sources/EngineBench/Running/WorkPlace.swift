@@ -53,7 +53,7 @@ final class WorkPlace {
                 if place.isClear { break }
                 usleep(20_000)
             }
-            _exit(code)
+            ProcessEnd.now(code)
         }
     }
 }

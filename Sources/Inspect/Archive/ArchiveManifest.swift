@@ -1,5 +1,5 @@
 public import Engines
-public import Keyspace
+internal import Keyspace
 
 /// What an archive holds: the file `MANIFEST.json` (docs/formats.md, "Archive").
 public struct ArchiveManifest: Codable, Sendable, Equatable {

@@ -1,7 +1,7 @@
 internal import Bytes
 public import Engines
 internal import FoundationEssentials
-public import Keyspace
+internal import Keyspace
 public import RaftLog
 
 /// Fills the directory of an archive. It is an archive once `seal` has returned; before that nothing takes it for one.

@@ -15,7 +15,7 @@ public struct InspectedGroup {
     public let nodeId: UInt64?
     public let engine: EngineKind?
 
-    public var gid: GroupID { GroupID(layout.gid) }
+    public var gid: GroupID { layout.gid }
     public var isController: Bool { role == "controller" }
     /// "controller" or "group 7".
     public var title: String { isController ? role : "group \(gid)" }

@@ -1,7 +1,7 @@
 public import Engines
 internal import FoundationEssentials
 internal import Glibc
-public import Keyspace
+internal import Keyspace
 internal import RaftLog
 
 /// A snapshot, a backup, or the directory of a stopped node or a copy of it, opened for reading.

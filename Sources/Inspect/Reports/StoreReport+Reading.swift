@@ -1,5 +1,5 @@
 public import Engines
-public import Keyspace
+internal import Keyspace
 internal import RaftLog
 internal import Sharding
 

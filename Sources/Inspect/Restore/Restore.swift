@@ -51,7 +51,7 @@ public enum Restore {
                 throw .mismatch("the plan names group \(node.gid), which the backup lacks")
             }
             var identity = DirectoryIdentity(
-                engine: node.engine, role: node.role, groupId: node.gid.rawValue, nodeId: node.id,
+                engine: node.engine, role: node.role, groupId: node.gid, nodeId: node.id,
                 incarnation: node.incarnation.description)
             identity.clusterId = Incarnation(bytes: plan.clusterID)?.description
             identity.hasJoined = true
@@ -76,7 +76,7 @@ public enum Restore {
         into engine: any StorageEngine, _ loaded: (FamilyManifest) -> Void
     ) throws(EngineError) {
         let table = try FamilyTable(engine: engine)
-        let layout = try table.layout(of: part.group.gid.rawValue)
+        let layout = try table.layout(of: part.group.gid)
         var families: [FamilyID] = []
         for family in part.group.families {
             let number = try table.take()

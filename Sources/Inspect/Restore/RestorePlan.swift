@@ -67,7 +67,7 @@ public struct RestorePlan: Sendable {
             }
             nodes += made
             records[gid] = BootstrapRecord(
-                clusterID: clusterID, gid: gid.rawValue,
+                clusterID: clusterID, gid: gid,
                 membership: Membership(members: members, index: part.header.applied.position.index))
         }
         found(backup.controller, target.controllers, clusterID: [])

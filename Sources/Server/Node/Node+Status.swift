@@ -24,7 +24,7 @@ extension Node {
         status.engine = engine.kind.rawValue
         status.version = ServerVersion.current
         status.clusterID = clusterID
-        status.condition = obstacle?.sentence ?? ""
+        status.obstacle = obstacle
         if let statistics = try? engine.statistics() {
             status.storageBytes = statistics.storageBytes
             status.reusableBytes = statistics.reusableBytes

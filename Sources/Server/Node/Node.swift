@@ -77,7 +77,7 @@ final class Node<Machine: StateMachine>: Sendable {
         var random = SystemRandomNumberGenerator()
         let fresh = Incarnation(high: random.next(), low: random.next())
         directory = try NodeDirectory.open(
-            options.directory, engine: options.engine, role: options.role, groupId: options.gid.rawValue,
+            options.directory, engine: options.engine, role: options.role, groupId: options.gid,
             nodeId: options.id,
             incarnation: fresh.description)
         guard let incarnation = Incarnation(hex: directory.identity.incarnation) else {
@@ -96,7 +96,7 @@ final class Node<Machine: StateMachine>: Sendable {
         families = try FamilyTable(engine: engine)
         let families = families
         try directory.givingRoom { () throws(EngineError) in try families.sweepUnmapped() }
-        layout = try families.layout(of: options.gid.rawValue)
+        layout = try families.layout(of: options.gid)
         var log = log
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
@@ -116,9 +116,9 @@ final class Node<Machine: StateMachine>: Sendable {
     var host: ReplicaHost<Machine>? { state.withLock { $0.host } }
     var clusterID: [UInt8] { state.withLock { $0.core.cluster } }
     /// Why this node doesn't take part, or its replica doesn't work; `nil`: it does.
-    var obstacle: NodeObstacle? {
-        state.withLock { $0.core.condition }.map(NodeObstacle.condition)
-            ?? host?.status.condition.map(NodeObstacle.engine)
+    var obstacle: NodeStatus.Obstacle? {
+        state.withLock { $0.core.condition }?.obstacle
+            ?? host?.status.condition.map { NodeStatus.Obstacle(.storage, $0.description) }
     }
     /// Set when the replica has stopped for good.
     var failure: NodeFailure? { state.withLock { $0.failure } }

@@ -53,7 +53,7 @@ package struct NodeHTTP: Sendable {
     static func obstacles(_ status: NodeStatus, _ failure: String?) -> [String] {
         var obstacles: [String] = []
         if let failure { obstacles.append(failure) }
-        if !status.condition.isEmpty { obstacles.append(status.condition) }
+        if let obstacle = status.obstacle { obstacles.append(obstacle.sentence) }
         if status.leaderID == nil { obstacles.append("the node knows no leader") }
         if status.role == .learner { obstacles.append("the node has no vote yet") }
         let lag = status.commitIndex - min(status.commitIndex, status.lastApplied)

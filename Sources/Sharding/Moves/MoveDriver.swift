@@ -305,6 +305,9 @@ public struct MoveDriver: Sendable {
 
     /// Shards that were given to this group with nothing in them: nothing to copy. Others come by a move.
     private mutating func adopt(_ map: ShardMap, _ records: [ShardID: ShardRecord], _ now: Milliseconds) {
+        invariant(
+            standing.identity.isEmpty || map.groups[own]?.identity == standing.identity,
+            "group \(own) is to begin with empty shards, and map \(map.number) knows it by other disks")
         let given = map.shardIDs.lazy.filter { [own, plant] shard in
             map[shard].gid == own && map[shard].isBlank && (records[shard] == nil || plant == .adoptsTwice)
         }

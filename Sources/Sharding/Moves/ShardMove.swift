@@ -115,12 +115,10 @@ struct ShardMove: Sendable {
         return false
     }
 
-    /// The target's log has activated the shard, and its members have been asked who has applied that.
-    private var isActivated: Bool {
-        switch phase {
-        case .reportingActivation, .awaitingActivation, .keeping: true
-        default: false
-        }
+    /// A quorum of the target has applied the activation.
+    private var isSafeAtTarget: Bool {
+        if case .keeping = phase { return true }
+        return keepsNobodyWaiting
     }
 
     /// When `woken` is to be said, unless an answer comes before.
@@ -334,6 +332,7 @@ struct ShardMove: Sendable {
         var round = round
         switch round.verdict(in: membership, now: now) {
         case .enough:
+            phase = .awaitingActivation(hashes, round)
             let lacking = round.lacking(in: membership)
             guard lacking > 0 else { return collect(.activated(hashes)) }
             phase = .keeping(hashes)
@@ -350,7 +349,9 @@ struct ShardMove: Sendable {
     private mutating func collect(_ decision: ShardDecision) -> Step {
         if case .activated = decision, plant == nil {
             // What the members have is all that is left afterwards.
-            invariant(isActivated, "\(shard) is to be collected while it is \(step), before its activation is applied")
+            invariant(
+                isSafeAtTarget,
+                "\(shard) is to be collected while it is \(step), before a quorum has applied its activation")
         }
         phase = .collecting(decision)
         return .ask([.collect(shard, decision, at: source)])

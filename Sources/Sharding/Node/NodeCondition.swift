@@ -25,6 +25,21 @@ public enum NodeCondition: Sendable, Equatable {
         public var description: String { "\(id) (\(address))" }
     }
 
+    /// As others are told of it.
+    public var obstacle: NodeStatus.Obstacle {
+        let reason: NodeStatus.Obstacle.Reason =
+            switch self {
+            case .starting: .starting
+            case .awaitsController: .awaitsController
+            case .awaitsFounders: .awaitsFounders
+            case .founderIsAnother, .founderHasAnotherList: .foundersDisagree
+            case .awaitsMembership: .awaitsMembership
+            case .movedAway: .movedAway
+            case .foundedAnew: .foundedAnew
+            }
+        return NodeStatus.Obstacle(reason, sentence)
+    }
+
     public var sentence: String {
         switch self {
         case .starting: "starting"

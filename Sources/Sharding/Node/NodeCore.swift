@@ -1,6 +1,6 @@
 internal import Bytes
 public import Engines
-public import Keyspace
+internal import Keyspace
 public import RaftLog
 
 /// How a node comes to take part in its group, why it doesn't, and how it ends.
@@ -231,7 +231,7 @@ public struct NodeCore: Sendable {
             Founding(
                 core: BootstrapCore(
                     own: configuration.id, incarnation: configuration.incarnation, addresses: addresses,
-                    clusterID: configuration.isController ? [] : cluster, gid: configuration.gid.rawValue,
+                    clusterID: configuration.isController ? [] : cluster, gid: configuration.gid,
                     parameters: [])))
         return found(now)
     }

@@ -20,7 +20,7 @@ package final class SimulatedReplica<Machine: StateMachine>: ReplicaShell where 
     ///
     /// - Parameter isSynced: what is found counts as durable, so it is made so, as every engine does when it is opened.
     package init(
-        gid: UInt64, engine: any StorageEngine, machine: Machine, id: ReplicaID, incarnation: Incarnation,
+        gid: GroupID, engine: any StorageEngine, machine: Machine, id: ReplicaID, incarnation: Incarnation,
         configuration: ReplicaDriver.Configuration, seed: UInt64, now: Milliseconds,
         isSynced: Bool = true, wrap: @escaping (Machine.Reply) -> MachineReply
     ) throws(EngineError) {

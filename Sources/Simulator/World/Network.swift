@@ -143,7 +143,7 @@ extension World {
         }
     }
 
-    func describe(_ message: Message, of group: Int) -> String {
+    func describe(_ message: Message, of group: GroupID) -> String {
         func name(_ id: ReplicaID) -> String {
             let members = groups[group].nodes
             return members.indices.contains(Int(id.rawValue)) ? nodes[members[Int(id.rawValue)]].name : "n\(id)"

@@ -204,11 +204,12 @@ extension World {
 
     /// A command is applied for the first time.
     private mutating func decided(
-        _ entry: Entry, _ reply: MachineReply, _ group: Int, _ node: Int, _ activated: inout [(ShardEpoch, Activation)]
+        _ entry: Entry, _ reply: MachineReply, _ group: GroupID, _ node: Int,
+        _ activated: inout [(ShardEpoch, Activation)]
     ) throws {
         switch reply {
         case .group(let reply):
-            switch model.apply(entry, reply, of: groups[group].gid) {
+            switch model.apply(entry, reply, of: group) {
             case .nothing: return
             case .repeated: report.repeats += 1
             case .frozen(let shard): try noteFrozen(shard, node)
@@ -288,7 +289,7 @@ extension World {
     /// At most one group serves a shard under an epoch.
     private mutating func checkServed(_ node: Int) throws {
         guard let replica = nodes[node].shell as? SimulatedReplica<GroupMachine> else { return }
-        let gid = groups[nodes[node].group].gid
+        let gid = nodes[node].group
         for (shard, record) in replica.machine.shards.sorted(by: { $0.key < $1.key })
         where record.state == .serving {
             let place = ShardEpoch(shard: shard, epoch: record.epoch)
@@ -300,9 +301,9 @@ extension World {
     // MARK: - The end
 
     mutating func checkLeaders() throws {
-        for group in groups.indices where leader(of: group) == nil {
+        for group in groups.map(\.gid) where leader(of: group) == nil {
             try violate(
-                "group \(groups[group].gid) has no leader \(options.healingTime / 2) ms after everything healed")
+                "group \(group) has no leader \(options.healingTime / 2) ms after everything healed")
         }
     }
 
@@ -312,8 +313,8 @@ extension World {
             try violate("there is no map \(options.healingTime) ms after everything healed")
         }
         try checkSettled(map)
-        for group in groups.indices {
-            let gid = groups[group].gid
+        for group in groups.map(\.gid) {
+            let gid = group
             guard let leader = leader(of: group), let reference = nodes[leader].shell else {
                 try violate("group \(gid) has no leader at the end")
             }
@@ -362,7 +363,7 @@ extension World {
         }
     }
 
-    private func checkValues(_ group: Int, _ shell: ReplicaShell) throws {
+    private func checkValues(_ group: GroupID, _ shell: ReplicaShell) throws {
         let view = try shell.engine.snapshot()
         defer { view.close() }
         let reader = GroupReader(shell.layout, in: view)
@@ -371,7 +372,7 @@ extension World {
             let time = try reader.time(of: Slot.shard(of: name, shardCount: knobs.shardCount))
             if found != model.value(of: name, at: time) {
                 try violate(
-                    "\(String(decoding: name, as: UTF8.self)) has another value than the writes in the log of group \(groups[group].gid) make"
+                    "\(String(decoding: name, as: UTF8.self)) has another value than the writes in the log of group \(group) make"
                 )
             }
         }

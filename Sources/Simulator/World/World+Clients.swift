@@ -156,9 +156,7 @@ extension World {
         var shard = ShardID(clamping: Int.random(in: 0..<knobs.shardCount, using: &random))
         // Mostly one that is being copied, if there is one.
         if chance(80), let moving = (maps.last?.moves ?? []).randomElement(using: &random)?.shard { shard = moving }
-        guard case .served(let gid, _)? = model.places[shard], let group = groups.firstIndex(where: { $0.gid == gid }),
-            let node = leader(of: group)
-        else { return }
+        guard case .served(let gid, _)? = model.places[shard], let node = leader(of: gid) else { return }
         note(nil, "shard \(shard) is to be cleared")
         let began = takeNumber()
         // Before all keys, and each time something else, so that the entry can be told from others.

@@ -85,7 +85,7 @@ extension World {
 
     /// The operator looks at the logs and now and then reads through a disk, replaces what is damaged, and has the group
     /// take the new disk for the old one.
-    mutating func replaceDisk(of group: Int) throws {
+    mutating func replaceDisk(of group: GroupID) throws {
         guard let ailing = groups[group].ailing else { return }
         let node = ailing.node
         guard ailing.isLost else {

@@ -242,7 +242,7 @@ extension World {
     }
 
     mutating func handedOver(_ map: ShardMap, _ node: Int) {
-        for (requests, fate) in nodes[node].desks.handOvers.heard(map, in: groups[nodes[node].group].gid) {
+        for (requests, fate) in nodes[node].desks.handOvers.heard(map, in: nodes[node].group) {
             for request in requests { refuse(request, error(fate, of: shard(of: request), node)) }
         }
     }
@@ -360,7 +360,7 @@ extension World {
         switch (options.plant, refusal) {
         case (.readsFrozen, .frozen): break
         case (.servesByOldMap, .wrongGroup):
-            guard nodes[node].map?.row(shard)?.gid == groups[nodes[node].group].gid else { return nil }
+            guard nodes[node].map?.row(shard)?.gid == nodes[node].group else { return nil }
         default: return nil
         }
         let row = try reader.family(shard).flatMap { try view.get($0, key: ShardRows.userKey(key)) }

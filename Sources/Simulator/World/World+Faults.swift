@@ -116,7 +116,7 @@ extension World {
         note(node, "clock is off by \(offset) ms")
     }
 
-    private mutating func transfer(_ group: Int) {
+    private mutating func transfer(_ group: GroupID) {
         guard let leader = leader(of: group) else { return }
         let target = groups[group].nodes[Int.random(in: groups[group].nodes.indices, using: &random)]
         note(leader, "hands leadership to \(nodes[target].name)")
@@ -173,7 +173,7 @@ extension World {
     }
 
     /// Who leads a group, as far as its processes know, in the latest term.
-    func leader(of group: Int) -> Int? {
+    func leader(of group: GroupID) -> Int? {
         groups[group].nodes.filter { nodes[$0].shell?.driver.core.isLeader == true && nodes[$0].pausedUntil <= now }
             .max { (nodes[$0].shell?.driver.core.term ?? 0) < (nodes[$1].shell?.driver.core.term ?? 0) }
     }
@@ -182,10 +182,10 @@ extension World {
     mutating func operate() throws {
         guard !isEnding else { return }
         queue.schedule(.operator, at: now + UInt64.random(in: 200...(isHealed ? 400 : 2_500), using: &random))
-        for group in groups.indices where groups[group].ailing != nil { try replaceDisk(of: group) }
+        for group in groups.map(\.gid) where groups[group].ailing != nil { try replaceDisk(of: group) }
         guard knobs.changesMembers, !isHealed, operations < options.actionsMax else { return }
         operations += 1
-        let group = Int.random(in: groups.indices, using: &random)
+        let group = groups[Int.random(in: groups.indices, using: &random)].gid
         guard groups[group].ailing == nil, let leader = leader(of: group),
             let membership = nodes[leader].shell?.driver.core.membership
         else { return }

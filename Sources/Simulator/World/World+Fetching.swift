@@ -89,7 +89,7 @@ extension World {
         case .done:
             nodes[node].desks.incoming[number] = nil
             if let members = incoming.keptFor { return try keep(incoming, for: members, on: node) }
-            if incoming.holders[0].party.gid == groups[nodes[node].group].gid { report.fromFellows += 1 }
+            if incoming.holders[0].party.gid == nodes[node].group { report.fromFellows += 1 }
             try load(incoming.offer ?? ExportOffer(id: 0), incoming, on: node)
         case .failed(let sentence):
             nodes[node].desks.incoming[number] = nil

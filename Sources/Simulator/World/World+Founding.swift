@@ -30,7 +30,6 @@ extension World {
     }
 
     private mutating func found(_ gid: GroupID, founders: Int, spares: Int) throws {
-        let number = groups.count
         var group = WorldGroup(gid: gid, founders: founders)
         for replica in 0..<founders + spares {
             let name = gid == .controller ? "c\(replica)" : "g\(gid)n\(replica)"
@@ -41,7 +40,7 @@ extension World {
                 ?? SimulatedDisk()
             nodes.append(
                 WorldNode(
-                    group: number, id: ReplicaID(UInt64(replica)), address: "\(name):1",
+                    group: gid, id: ReplicaID(UInt64(replica)), address: "\(name):1",
                     incarnation: Incarnation(high: random.next(), low: random.next()), name: name, disk: disk))
         }
         let members = group.nodes.prefix(founders).map { node in
@@ -49,13 +48,13 @@ extension World {
                 id: nodes[node].id, address: nodes[node].address, incarnation: nodes[node].incarnation, standing: .voter
             )
         }
-        let clusterID = gid == .controller ? [] : groups[0].identity
+        let clusterID = gid == .controller ? [] : groups[.controller].identity
         let record = BootstrapRecord(
-            clusterID: clusterID, gid: gid.rawValue, membership: Membership(members: Array(members)))
+            clusterID: clusterID, gid: gid, membership: Membership(members: Array(members)))
         group.identity = record.hash
         group.record = record
         groups.append(group)
-        for node in groups[number].nodes.prefix(founders) {
+        for node in group.nodes.prefix(founders) {
             queue.schedule(.restart(node: node), at: delay(200))
         }
     }
@@ -63,7 +62,7 @@ extension World {
     /// What a node's clock shows.
     func wall(_ node: Int) -> UInt64 { UInt64(Self.epoch + Int64(now) + nodes[node].clockOffset) }
 
-    var controllerAddresses: [String] { groups[0].nodes.map { nodes[$0].address } }
+    var controllerAddresses: [String] { groups[.controller].nodes.map { nodes[$0].address } }
 
     /// A node's state, for the end of a trace.
     func summary(_ node: Int) -> String {

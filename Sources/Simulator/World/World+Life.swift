@@ -20,7 +20,7 @@ extension World {
                 controllers: group.isController ? [] : controllerAddresses, directory: nodes[node].name))
         try nodes[node].disk.open()
         let engine = nodes[node].engine
-        let layout = try FamilyTable(engine: engine).layout(of: group.gid.rawValue)
+        let layout = try FamilyTable(engine: engine).layout(of: group.gid)
         let view = try engine.snapshot()
         defer { view.close() }
         let holdings = NodeCore.Holdings(
@@ -76,7 +76,7 @@ extension World {
             }
         case .ask(let founder, let address):
             guard let place = nodesByAddress[address] else { return }
-            let question = PeerQuestion.identify(groups[nodes[node].group].gid, from: nodes[node].id)
+            let question = PeerQuestion.identify(nodes[node].group, from: nodes[node].id)
             ask(question, at: place, by: node, within: Self.identifyPatience, isWatched: false) { world, result in
                 var found: NodeCore.Identified?
                 if case .success(.identified(let identified)) = result { found = identified }
@@ -92,7 +92,7 @@ extension World {
             if founds { record.write(to: layout, in: &batch) } else { record.writeAlone(to: layout, in: &batch) }
             try nodes[node].engine.write(batch, durability: .synced)
         case .recordCluster(let id):
-            if id != groups[0].identity {
+            if id != groups[.controller].identity {
                 try violate("\(nodes[node].name) takes itself for a node of another cluster")
             }
             nodes[node].directory.cluster = id
@@ -122,14 +122,14 @@ extension World {
             var machine = ControllerMachine()
             machine.plant = options.plant?.inController
             shell = try SimulatedReplica(
-                gid: group.gid.rawValue, engine: engine, machine: machine, id: id, incarnation: incarnation,
+                gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
                 configuration: knobs.driver, seed: seed, now: now
             ) { .controller($0) }
         } else {
             var machine = GroupMachine()
             machine.plant = options.plant?.inGroup
             shell = try SimulatedReplica(
-                gid: group.gid.rawValue, engine: engine, machine: machine, id: id, incarnation: incarnation,
+                gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
                 configuration: knobs.driver, seed: seed, now: now
             ) { .group($0) }
         }

@@ -164,7 +164,7 @@ extension World {
         case .frozen:
             try violate("\(nodes[node].name) answers a read of shard \(shard), which its log has frozen")
         case .serving:
-            let (place, gid) = (ShardEpoch(shard: shard, epoch: record.epoch), groups[nodes[node].group].gid)
+            let (place, gid) = (ShardEpoch(shard: shard, epoch: record.epoch), nodes[node].group)
             if let other = served[place], other != gid { try violate("groups \(other) and \(gid) serve \(place)") }
             served[place] = gid
         }

@@ -29,7 +29,7 @@ extension World {
 
     mutating func newDriver(_ node: Int, _ shell: ReplicaShell) -> MoveDriver {
         var driver = MoveDriver(
-            group: groups[nodes[node].group].gid, clusterID: groups[0].identity, standing(node, shell), now: now)
+            group: nodes[node].group, clusterID: groups[.controller].identity, standing(node, shell), now: now)
         driver.limits = knobs.copying
         driver.patience = knobs.movePatience
         driver.plant = options.plant?.inMoves

@@ -11,7 +11,7 @@ extension World {
     mutating func answer(_ question: PeerQuestion, on node: Int, then: @escaping PeerContinuation) throws {
         let isController = groups[nodes[node].group].isController
         if case .identify(let gid, let asker) = question {
-            guard gid == groups[nodes[node].group].gid, let identified = identify(node) else {
+            guard gid == nodes[node].group, let identified = identify(node) else {
                 return try then(&self, .failure(PeerFailure(KvError(.failedPrecondition, "this is another group"))))
             }
             try then(&self, .success(.identified(identified)))
@@ -78,7 +78,7 @@ extension World {
     /// Addresses are used again, and maps are old.
     private func misdirected(_ party: Party, _ node: Int) -> KvError? {
         let group = groups[nodes[node].group]
-        guard party.clusterID == groups[0].identity, party.gid == group.gid else {
+        guard party.clusterID == groups[.controller].identity, party.gid == group.gid else {
             return KvError(.failedPrecondition, "this node is of another cluster or group than was meant")
         }
         guard party.identity.isEmpty || party.identity == group.identity else {

@@ -38,7 +38,7 @@ extension World {
                     return try world.act(on: node) { $0.sawNothing(now: now) }
                 }
                 let sight = try ControllerCore.Sight(layout, in: view)
-                let clusterID = world.groups[0].identity
+                let clusterID = world.groups[.controller].identity
                 try world.act(on: node) { $0.looked(sight, clusterID: clusterID, now: now) }
             }
         case .propose(let command):

@@ -54,7 +54,7 @@ extension World {
 
     private func holders(_ order: StageOrder, _ node: Int) -> [SourceGroup] {
         let group = groups[nodes[node].group]
-        let own = Party(clusterID: groups[0].identity, gid: group.gid, identity: group.identity)
+        let own = Party(clusterID: groups[.controller].identity, gid: group.gid, identity: group.identity)
         return order.holders(own: own, nodes[node].shell?.driver.core.membership ?? Membership.none, nodes[node].id)
     }
 

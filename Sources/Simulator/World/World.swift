@@ -480,7 +480,7 @@ public struct World {
             if sleeps(parcel.to, event) { return }
             try snapshotArrives(parcel)
         case .restart(let node):
-            if lostTarget?.gid == groups[nodes[node].group].gid { return queue.schedule(event, at: now + 100) }
+            if lostTarget?.gid == nodes[node].group { return queue.schedule(event, at: now + 100) }
             if !nodes[node].isUp {
                 note(node, nodes[node].life == 0 ? "start" : "restart")
                 try start(node)

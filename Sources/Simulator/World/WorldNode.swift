@@ -9,7 +9,7 @@ internal import Sharding
 /// An object, for a run looks at its nodes millions of times, and a value would be copied each time.
 final class WorldNode {
     /// Of `World.groups`.
-    let group: Int
+    let group: GroupID
     let id: ReplicaID
     let address: String
     /// Of its directory: another disk is another life.
@@ -70,7 +70,7 @@ final class WorldNode {
     var stagedAt: UInt64 = 0
 
     init(
-        group: Int, id: ReplicaID, address: String, incarnation: Incarnation, name: String, disk: SimulatedDisk
+        group: GroupID, id: ReplicaID, address: String, incarnation: Incarnation, name: String, disk: SimulatedDisk
     ) {
         self.disk = disk
         self.group = group
@@ -183,4 +183,12 @@ struct WorldGroup {
     }
 
     var isController: Bool { gid == .controller }
+}
+
+extension [WorldGroup] {
+    /// Groups are founded in the order of their numbers, the controller first.
+    subscript(gid: GroupID) -> WorldGroup {
+        get { self[Int(gid.rawValue)] }
+        _modify { yield &self[Int(gid.rawValue)] }
+    }
 }

@@ -119,6 +119,69 @@ public nonisolated enum Flotilla_V1_ShardState: SwiftProtobuf.Enum, Swift.CaseIt
 
 }
 
+/// Why a node doesn't take part in its group.
+public nonisolated enum Flotilla_V1_ConditionReason: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case unspecified // = 0
+  case starting // = 1
+  case awaitsController // = 2
+  case awaitsFounders // = 3
+  case foundersDisagree // = 4
+  case awaitsMembership // = 5
+  case movedAway // = 6
+  case foundedAnew // = 7
+  case storage // = 8
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .unspecified
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .starting
+    case 2: self = .awaitsController
+    case 3: self = .awaitsFounders
+    case 4: self = .foundersDisagree
+    case 5: self = .awaitsMembership
+    case 6: self = .movedAway
+    case 7: self = .foundedAnew
+    case 8: self = .storage
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .starting: return 1
+    case .awaitsController: return 2
+    case .awaitsFounders: return 3
+    case .foundersDisagree: return 4
+    case .awaitsMembership: return 5
+    case .movedAway: return 6
+    case .foundedAnew: return 7
+    case .storage: return 8
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Flotilla_V1_ConditionReason] = [
+    .unspecified,
+    .starting,
+    .awaitsController,
+    .awaitsFounders,
+    .foundersDisagree,
+    .awaitsMembership,
+    .movedAway,
+    .foundedAnew,
+    .storage,
+  ]
+
+}
+
 public nonisolated enum Flotilla_V1_ArrivalStep: SwiftProtobuf.Enum, Swift.CaseIterable {
   public typealias RawValue = Int
   case unspecified // = 0
@@ -409,6 +472,12 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
   public var hasRedis: Bool {_storage._redis != nil}
   /// Clears the value of `redis`. Subsequent reads from it will return its default value.
   public mutating func clearRedis() {_uniqueStorage()._redis = nil}
+
+  /// What `condition` says, for programs.
+  public var conditionReason: Flotilla_V1_ConditionReason {
+    get {_storage._conditionReason}
+    set {_uniqueStorage()._conditionReason = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -912,6 +981,10 @@ nonisolated extension Flotilla_V1_ShardState: SwiftProtobuf._ProtoNameProviding 
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0SHARD_STATE_UNSPECIFIED\0\u{1}SHARD_STATE_SERVING\0\u{1}SHARD_STATE_PULLING\0\u{1}SHARD_STATE_BE_PULLING\0\u{1}SHARD_STATE_GCING\0")
 }
 
+nonisolated extension Flotilla_V1_ConditionReason: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0CONDITION_REASON_UNSPECIFIED\0\u{1}CONDITION_REASON_STARTING\0\u{1}CONDITION_REASON_AWAITS_CONTROLLER\0\u{1}CONDITION_REASON_AWAITS_FOUNDERS\0\u{1}CONDITION_REASON_FOUNDERS_DISAGREE\0\u{1}CONDITION_REASON_AWAITS_MEMBERSHIP\0\u{1}CONDITION_REASON_MOVED_AWAY\0\u{1}CONDITION_REASON_FOUNDED_ANEW\0\u{1}CONDITION_REASON_STORAGE\0")
+}
+
 nonisolated extension Flotilla_V1_ArrivalStep: SwiftProtobuf._ProtoNameProviding {
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ARRIVAL_STEP_UNSPECIFIED\0\u{1}ARRIVAL_STEP_COPYING\0\u{1}ARRIVAL_STEP_FOLLOWING\0\u{1}ARRIVAL_STEP_DECIDING\0\u{1}ARRIVAL_STEP_COLLECTING\0\u{1}ARRIVAL_STEP_ENDING\0")
 }
@@ -953,7 +1026,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -993,6 +1066,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _respAddress: String = String()
     var _hotKeys: [Flotilla_V1_HotKey] = []
     var _redis: Flotilla_V1_RedisMetrics? = nil
+    var _conditionReason: Flotilla_V1_ConditionReason = .unspecified
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1040,6 +1114,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _respAddress = source._respAddress
       _hotKeys = source._hotKeys
       _redis = source._redis
+      _conditionReason = source._conditionReason
     }
   }
 
@@ -1095,6 +1170,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 35: try { try decoder.decodeSingularStringField(value: &_storage._respAddress) }()
         case 36: try { try decoder.decodeRepeatedMessageField(value: &_storage._hotKeys) }()
         case 37: try { try decoder.decodeSingularMessageField(value: &_storage._redis) }()
+        case 38: try { try decoder.decodeSingularEnumField(value: &_storage._conditionReason) }()
         default: break
         }
       }
@@ -1218,6 +1294,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       try { if let v = _storage._redis {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 37)
       } }()
+      if _storage._conditionReason != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._conditionReason, fieldNumber: 38)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1264,6 +1343,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._respAddress != rhs_storage._respAddress {return false}
         if _storage._hotKeys != rhs_storage._hotKeys {return false}
         if _storage._redis != rhs_storage._redis {return false}
+        if _storage._conditionReason != rhs_storage._conditionReason {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -18,7 +18,11 @@ extension NodeStatus {
             lastIndex: wire.lastIndex, leaderID: wire.hasLeaderID ? wire.leaderID : nil)
         clusterID = wire.clusterID.array
         (leaderAddress, config, logTimeMs) = (wire.leaderAddress, wire.config, wire.logTimeMs)
-        (engine, version, condition) = (wire.engine, wire.version, wire.condition)
+        (engine, version) = (wire.engine, wire.version)
+        if !wire.condition.isEmpty || wire.conditionReason != .unspecified {
+            obstacle = Obstacle(
+                Obstacle.Reason.allCases.first { $0.wire == wire.conditionReason } ?? .unknown, wire.condition)
+        }
         (startedAt, httpAddress, respAddress) = (wire.startedMs, wire.httpAddress, wire.respAddress)
         if wire.hasRedis {
             redis = Redis(
@@ -75,7 +79,8 @@ extension NodeStatus {
         (wire.firstIndex, wire.lastIndex) = (firstIndex, lastIndex)
         if let leaderID { wire.leaderID = leaderID }
         (wire.leaderAddress, wire.config, wire.logTimeMs) = (leaderAddress, config, logTimeMs)
-        (wire.engine, wire.version, wire.condition) = (engine, version, condition)
+        (wire.engine, wire.version) = (engine, version)
+        if let obstacle { (wire.conditionReason, wire.condition) = (obstacle.reason.wire, obstacle.sentence) }
         (wire.startedMs, wire.httpAddress, wire.respAddress) = (startedAt, httpAddress, respAddress)
         if let redis {
             (wire.redis.connections, wire.redis.commands) = (redis.connections, redis.commands)
@@ -215,5 +220,21 @@ extension MemberChange {
         case .remove(let id, let force): (wire.remove.id, wire.remove.force) = (id, force)
         }
         return wire
+    }
+}
+
+extension NodeStatus.Obstacle.Reason {
+    fileprivate var wire: Flotilla_V1_ConditionReason {
+        switch self {
+        case .starting: .starting
+        case .awaitsController: .awaitsController
+        case .awaitsFounders: .awaitsFounders
+        case .foundersDisagree: .foundersDisagree
+        case .awaitsMembership: .awaitsMembership
+        case .movedAway: .movedAway
+        case .foundedAnew: .foundedAnew
+        case .storage: .storage
+        case .unknown: .unspecified
+        }
     }
 }

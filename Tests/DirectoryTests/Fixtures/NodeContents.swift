@@ -55,7 +55,7 @@ struct NodeContents: Codable, Equatable {
         let entries = try layout.readEntries(
             from: rows.base.index + 1, through: .max - 1, bytesMax: .max, in: view)
         return Group(
-            gid: GroupID(layout.gid),
+            gid: layout.gid,
             hardState: "term \(rows.hardState.term), vote \(rows.hardState.vote.map { "\($0)" } ?? "none")",
             base: rows.base.description, applied: rows.applied.position.description, logTime: rows.applied.logTime,
             membershipIndex: rows.membership.index,

@@ -34,7 +34,7 @@ struct SmallCluster {
         for gid in Self.gids {
             let node = try StoppedNode(
                 "\(root)/group-\(gid)", kind, role: "group", gid: gid, id: 1,
-                record: BootstrapRecord(clusterID: record.hash, gid: gid.rawValue, membership: members(3, gid: gid)),
+                record: BootstrapRecord(clusterID: record.hash, gid: gid, membership: members(3, gid: gid)),
                 clusterID: record.hash, machine: GroupMachine())
             node.now = now
             try node.run([(.opening, [])])
@@ -116,10 +116,10 @@ func save(
     let manifests = try physical.enumerated().map { number, family in
         try engine.export(
             family, from: view, format: ChunkFormat.portable,
-            to: writer.makeFamily(role: identity.role, gid: GroupID(identity.groupId), number: number))
+            to: writer.makeFamily(role: identity.role, gid: identity.groupId, number: number))
     }
     try writer.add(
-        role: identity.role, gid: GroupID(identity.groupId), nodeId: identity.nodeId, engine: identity.engine,
+        role: identity.role, gid: identity.groupId, nodeId: identity.nodeId, engine: identity.engine,
         header: header,
         families: manifests)
 }

@@ -30,10 +30,10 @@ final class StoppedNode<Machine: StateMachine> {
         self.path = path
         let life = record.membership[ReplicaID(id)]?.incarnation ?? Incarnation(high: 0, low: 0)
         let opened = try NodeDirectory.open(
-            path, engine: kind, role: role, groupId: gid.rawValue, nodeId: id, incarnation: life.description)
+            path, engine: kind, role: role, groupId: gid, nodeId: id, incarnation: life.description)
         engine = try opened.openEngine()
         families = try FamilyTable(engine: engine)
-        layout = try families.layout(of: gid.rawValue)
+        layout = try families.layout(of: gid)
         var batch = WriteBatch()
         record.write(to: layout, in: &batch)
         try engine.write(batch, durability: .synced)

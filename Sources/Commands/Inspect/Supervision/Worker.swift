@@ -30,7 +30,7 @@ final class Worker {
                 let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
                 if count < 0, errno == EINTR { continue }
                 // Nobody watches any more: the supervisor was killed.
-                guard count > 0 else { _exit(1) }
+                guard count > 0 else { ProcessEnd.now(1) }
                 rest = rest.dropFirst(count)
             }
         }

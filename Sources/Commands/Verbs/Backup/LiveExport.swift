@@ -136,8 +136,8 @@ enum LiveSave {
                     .notFound,
                     "the node at \(endpoint) is of \(title(status.gid)), not of group \(gid); name one of its nodes")
             }
-            guard status.condition.isEmpty, !status.clusterID.isEmpty else {
-                let why = status.condition.isEmpty ? "it is starting" : status.condition
+            guard status.obstacle == nil, !status.clusterID.isEmpty else {
+                let why = status.obstacle?.sentence ?? "it is starting"
                 throw ClientError(.unavailable, "the node at \(endpoint) gives no copy: \(why)")
             }
             let client = ExportClient()

@@ -54,7 +54,7 @@ struct DashboardVerb: AsyncParsableCommand {
         await signals.wait()
         server.stop()
         fflush(nil)
-        _exit(0)
+        ProcessEnd.now(0)
     }
 }
 

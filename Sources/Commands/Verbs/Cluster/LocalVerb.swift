@@ -275,8 +275,8 @@ struct LocalVerb: AsyncParsableCommand {
         let client = StatusClient(timeout: .seconds(1))
         var found: [String] = []
         for address in (0...groups).flatMap({ addresses($0, $0 == 0 ? controllers : replicas) }) {
-            guard let status = try? await client.node(address), !status.condition.isEmpty else { continue }
-            found.append("\(address): \(status.condition)")
+            guard let obstacle = try? await client.node(address).obstacle else { continue }
+            found.append("\(address): \(obstacle.sentence)")
         }
         return found
     }

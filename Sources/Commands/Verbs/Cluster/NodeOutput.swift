@@ -91,6 +91,7 @@ struct NodeOutput: Encodable {
     var snapshotsInstalled: UInt64?
     var snapshotsSent: UInt64?
     var condition: String?
+    var conditionReason: NodeStatus.Obstacle.Reason?
     /// The time by which sessions and holds end, in Unix milliseconds.
     var logTimeMs: UInt64?
     var shards: [ShardOutput]?
@@ -112,7 +113,7 @@ struct NodeOutput: Encodable {
         commitIndex = status.commitIndex
         lastApplied = status.lastApplied
         storageBytes = status.storageBytes
-        healthy = status.condition.isEmpty && status.leaderID != nil
+        healthy = status.obstacle == nil && status.leaderID != nil
         lastSeen = node.askedAt.formatted(.iso8601)
         engine = status.engine
         version = status.version
@@ -121,7 +122,8 @@ struct NodeOutput: Encodable {
         lastIndex = status.lastIndex
         snapshotsInstalled = status.snapshotsInstalled
         snapshotsSent = status.snapshotsSent
-        condition = status.condition.isEmpty ? Self.clock(status) : status.condition
+        condition = status.obstacle?.sentence ?? Self.clock(status)
+        conditionReason = status.obstacle?.reason
         logTimeMs = status.logTimeMs == 0 ? nil : status.logTimeMs
         shards = status.shards.map { ShardOutput($0, of: status.gid) }
         arriving = Set(status.arrivals.map(\.shard) + status.transfers.map(\.shard)).sorted().map {

@@ -108,11 +108,12 @@ struct ServeArguments: ParsableArguments {
         if let failure = running.failure() {
             note("flotilla: \(failure)")
             // Nothing can be saved any more; leaving at once can't make it worse.
-            Glibc.exit(1)
+            fflush(nil)
+            ProcessEnd.now(Exit.failed.rawValue)
         }
         await running.stop()
         // Connections are still open and end with the process, without the handlers of a normal end: other threads run.
         fflush(nil)
-        _exit(0)
+        ProcessEnd.now(0)
     }
 }
