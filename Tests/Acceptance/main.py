@@ -38,7 +38,7 @@ class Mistake(Exception):
 class Options:
     def __init__(self, arguments):
         self.list = self.quick = self.record = False
-        self.jobs, self.words, self.within, self.beside = JOBS, [], None, None
+        self.jobs, self.words, self.within, self.beside = JOBS, [], None, []
         arguments = list(arguments)
         while arguments:
             argument = arguments.pop(0)
@@ -57,7 +57,7 @@ class Options:
             elif argument == "--beside":
                 if not arguments or not arguments[0].isdigit():
                     raise Mistake("--beside takes the id of a process")
-                self.beside = int(arguments.pop(0))
+                self.beside.append(int(arguments.pop(0)))
             elif argument.startswith("-"):
                 raise Mistake(f"unknown argument {argument}; --help shows what it takes")
             else:

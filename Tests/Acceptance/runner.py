@@ -236,9 +236,9 @@ class Runner:
     def stop(self, number, frame):
         self.stopped = number
 
-    def run(self, checks, seconds, beside=None):
+    def run(self, checks, seconds, beside=()):
         """The results of checks; `seconds` says about how long one takes. The number of the signal that ended it, or
-        None, is in `stopped`. `beside`: a process whose end those wait for that run alone."""
+        None, is in `stopped`. `beside`: processes whose ends those wait for that run alone."""
         before = {number: signal.signal(number, self.stop) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         prctl(PR_SET_CHILD_SUBREAPER, 1)
         self.shared = tempfile.mkdtemp(prefix="flotilla-accept-")
@@ -250,7 +250,7 @@ class Runner:
             self.build([check.builds for check in checks if check.builds is not None])
             self.side_by_side([check for check in longest if not check.alone], self.jobs)
             until = time.monotonic() + BUILD
-            while beside is not None and name_of(beside) and self.stopped is None and time.monotonic() < until:
+            while any(map(name_of, beside)) and self.stopped is None and time.monotonic() < until:
                 time.sleep(0.2)
             self.side_by_side([check for check in longest if check.alone], 1)
         finally:
