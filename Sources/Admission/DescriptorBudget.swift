@@ -3,8 +3,8 @@
 public struct DescriptorBudget: Equatable, Sendable {
     /// What an engine keeps open at most: RocksDB's table cache has 512 files; LMDB and SQLite need a dozen.
     public static let engineMax = 512
-    /// Logs, files of exports and files that are being removed, calls and streams to peers, timers and event loops, and what the system's libraries open
-    /// for a moment; libdispatch traps if it gets none.
+    /// Logs, files of exports and files that are being removed, calls and streams to peers, timers and event loops, and
+    /// what the system's libraries open for a moment; libdispatch traps if it gets none.
     public static let reserve = 128
     /// More connections than this cost more memory than they are worth.
     public static let grpcMax = 4_096
