@@ -93,7 +93,7 @@ var targets: [Target] = [
     .target(
         name: "Engines",
         dependencies: [
-            "CChecksum", "Identifiers",
+            "Bytes", "CChecksum", "Identifiers",
             .target(name: "CMemtable", condition: .when(traits: ["RocksDB"])),
             .target(name: "CRocksDB", condition: .when(traits: ["RocksDB"])),
             .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),

@@ -1,4 +1,5 @@
-// The system's files, without two things for which RocksDB keeps writers waiting (decision 0047).
+// The system's files, without two things for which RocksDB keeps writers waiting (decision 0047), and with a log that is
+// quicker to sync (decision 0049).
 #include "file_system.h"
 
 #if __has_include(<rocksdb/version.h>)
@@ -10,7 +11,11 @@
 #include <rocksdb/file_system.h>
 #include <rocksdb/options.h>
 
+#include "log_file.h"
+
 namespace {
+
+bool isLog(const std::string &path) { return path.size() > 4 && path.compare(path.size() - 4, 4, ".log") == 0; }
 
 class QuietFileSystem final : public rocksdb::FileSystemWrapper {
   public:
@@ -26,7 +31,21 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
         if (path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
             return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
         }
-        return FileSystemWrapper::NewWritableFile(path, options, file, context);
+        auto status = FileSystemWrapper::NewWritableFile(path, options, file, context);
+        if (status.ok() && isLog(path)) *file = std::make_unique<flotilla::PaddedLog>(std::move(*file), path);
+        return status;
+    }
+
+    rocksdb::IOStatus NewSequentialFile(
+        const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSSequentialFile> *file,
+        rocksdb::IODebugContext *context) override {
+        auto status = FileSystemWrapper::NewSequentialFile(path, options, file, context);
+        if (!status.ok() || !isLog(path)) return status;
+        std::optional<uint64_t> hole;
+        status = flotilla::GaplessLog::findHole(**file, hole);
+        if (status.ok()) status = FileSystemWrapper::NewSequentialFile(path, options, file, context);
+        if (status.ok() && hole) *file = std::make_unique<flotilla::GaplessLog>(std::move(*file), *hole);
+        return status;
     }
 
     rocksdb::IOStatus DeleteFile(

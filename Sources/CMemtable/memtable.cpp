@@ -14,6 +14,7 @@
 #include <rocksdb/options.h>
 
 #include <mutex>
+#include <vector>
 
 #include "row_tree.h"
 
@@ -23,17 +24,22 @@ namespace {
 using rocksdb::Slice;
 
 // One thread inserts while others read. The lock is held for one step in the tree; rows never change, and are read without it.
+//
+// Rows wait until somebody reads, or there are many. With dozens of families each tree has left the processor's caches when its next
+// row comes; rows that go in together find it there.
 class TreeMemtable final : public rocksdb::MemTableRep {
   public:
     using MemTableRep::MemTableRep;
 
     void Insert(rocksdb::KeyHandle row) override {
         std::lock_guard guard(lock);
-        tree.insert(static_cast<Row>(row), [this](size_t bytes) { return allocateAligned(bytes); });
+        tree.reserve([this](size_t bytes) { return allocateAligned(bytes); });
+        waiting.push_back(static_cast<Row>(row));
+        if (waiting.size() >= waitingMax) settle();
     }
 
     bool Contains(Row row) const override {
-        Walk walk(*this);
+        Walk walk(const_cast<TreeMemtable &>(*this));
         walk.seek(Key::of(row));
         return walk.Valid() && !(Key::of(row) < Key::of(walk.key()));
     }
@@ -45,7 +51,7 @@ class TreeMemtable final : public rocksdb::MemTableRep {
         while (walk.Valid() && wantsMore(context, walk.key())) walk.Next();
     }
 
-    // All of it is in the allocator, which RocksDB counts.
+    // All but a few KiB is in the allocator, which RocksDB counts. It must not grow but by `Insert`.
     size_t ApproximateMemoryUsage() override { return 0; }
 
     Iterator *GetIterator(rocksdb::Arena *arena) override {
@@ -56,8 +62,22 @@ class TreeMemtable final : public rocksdb::MemTableRep {
     }
 
   private:
-    mutable std::mutex lock;
+    // A reader waits for so many at most: some tenths of a millisecond.
+    static constexpr size_t waitingMax = 1024;
+
+    std::mutex lock;
     RowTree tree;
+    std::vector<Row> waiting;
+
+    // Under the lock.
+    void settle() {
+        constexpr size_t ahead = 8;
+        for (size_t place = 0; place < waiting.size(); place++) {
+            if (place + ahead < waiting.size()) __builtin_prefetch(waiting[place + ahead]);
+            tree.insert(waiting[place]);
+        }
+        waiting.clear();
+    }
 
     void *allocateAligned(size_t bytes) {
         size_t room = bytes + alignof(uint64_t) - 1;
@@ -68,7 +88,7 @@ class TreeMemtable final : public rocksdb::MemTableRep {
 
     class Walk final : public Iterator {
       public:
-        explicit Walk(const TreeMemtable &table) : lock(table.lock), tree(table.tree) {}
+        explicit Walk(TreeMemtable &table) : table(table), tree(table.tree) {}
 
         bool Valid() const override { return position.row != nullptr; }
         Row key() const override { return position.row; }
@@ -87,14 +107,15 @@ class TreeMemtable final : public rocksdb::MemTableRep {
         }
 
       private:
-        std::mutex &lock;
+        TreeMemtable &table;
         const RowTree &tree;
         Position position;
 
         static Key either(const Slice &key, Row row) { return row != nullptr ? Key::of(row) : Key(key.data(), key.size()); }
 
         template <typename Step> void go(Step step) {
-            std::lock_guard guard(lock);
+            std::lock_guard guard(table.lock);
+            table.settle();
             position = step();
         }
     };

@@ -12,6 +12,7 @@
 #include <cstring>
 #include <new>
 #include <string_view>
+#include <utility>
 
 namespace flotilla {
 
@@ -134,17 +135,28 @@ struct Position {
 
 class RowTree {
   public:
-    // No row of the tree has its key and version. `allocate` gives so many bytes, aligned, for as long as the tree lives.
-    template <typename Allocate> void insert(Row row, Allocate allocate) {
+    // Makes room for one more row. `allocate` gives so many bytes, aligned, for as long as the tree lives.
+    //
+    // Any node but the root is half full at least: a leaf has 16 rows, a branch 16 children.
+    template <typename Allocate> void reserve(Allocate allocate) {
+        constexpr size_t half = Node::capacity / 2;
+        if (reserved % half == 0) spareLeaves = spare(new (allocate(sizeof(Node))) Node, spareLeaves);
+        if (reserved % (half * (half - 1)) == half) spareBranches = spare(new (allocate(sizeof(Branch))) Branch, spareBranches);
+        if (reserved == half) spareBranches = spare(new (allocate(sizeof(Branch))) Branch, spareBranches);
+        reserved++;
+    }
+
+    // There is room for it, and no row of the tree has its key and version.
+    void insert(Row row) {
         Key key = Key::of(row);
         if (tail != nullptr && tail->count < Node::capacity && Key::of(tail->rows[tail->count - 1]) < key) {
             return tail->insert(tail->count, row);
         }
-        if (root == nullptr) root = new (allocate(sizeof(Node))) Node;
+        if (root == nullptr) root = take(spareLeaves);
         if (root->count == Node::capacity) {
-            auto above = new (allocate(sizeof(Branch))) Branch;
+            auto above = static_cast<Branch *>(take(spareBranches));
             above->children[0] = root;
-            split(*above, 0, height == 0, allocate);
+            split(*above, 0, height == 0);
             root = above;
             height++;
         }
@@ -155,7 +167,7 @@ class RowTree {
             int place = branch.rank(key);
             branch.children[place]->prefetch();
             if (branch.children[place]->count == Node::capacity) {
-                split(branch, place, level == 1, allocate);
+                split(branch, place, level == 1);
                 place = branch.rank(key);
             }
             node = branch.children[place];
@@ -182,6 +194,20 @@ class RowTree {
     Node *tail = nullptr;
     // Of branches above the leaves.
     int height = 0;
+    // Rows that there is room for, and the nodes that aren't used yet, chained by `next`.
+    size_t reserved = 0;
+    Node *spareLeaves = nullptr, *spareBranches = nullptr;
+
+    static Node *spare(Node *node, Node *others) {
+        node->next = others;
+        return node;
+    }
+
+    static Node *take(Node *&spares) {
+        Node *node = spares;
+        spares = std::exchange(node->next, nullptr);
+        return node;
+    }
 
     // A key is led to a leaf whose first row is below it, or to the first leaf.
     template <typename Choose> Position find(Choose choose, int offset) const {
@@ -199,17 +225,17 @@ class RowTree {
         return place < leaf->count ? Position{leaf->rows[place], leaf, place} : at(leaf->next, 0);
     }
 
-    template <typename Allocate> static void split(Branch &parent, int place, bool isLeaf, Allocate allocate) {
+    void split(Branch &parent, int place, bool isLeaf) {
         constexpr int half = Node::capacity / 2;
         Node &left = *parent.children[place];
         Row middle = left.rows[half];
         Node *right;
         if (isLeaf) {
-            right = new (allocate(sizeof(Node))) Node;
+            right = take(spareLeaves);
             right->next = left.next;
             left.next = right;
         } else {
-            auto branch = new (allocate(sizeof(Branch))) Branch;
+            auto branch = static_cast<Branch *>(take(spareBranches));
             std::copy_n(static_cast<Branch &>(left).children + half + 1, half, branch->children);
             right = branch;
         }

@@ -6,8 +6,9 @@ internal import Synchronization
 /// Who a directory belongs to: the file `FLOTILLA`, read before anything else is touched.
 public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// The newest layout of a node directory that this program writes and reads.
-    public static let formatNewest = 2
-    /// The oldest that it reads. Format 1 had no checks on LMDB's and SQLite's values.
+    public static let formatNewest = 3
+    /// The oldest that it reads. Format 1 had no checks on LMDB's and SQLite's values; 2 had no journal in them, and no zeros in
+    /// RocksDB's log.
     public static let formatOldest = 2
 
     public var format: Int
@@ -59,7 +60,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
 ///     FLOTILLA   identity, JSON
 ///     LOCK       held, as the directory itself is, while a process works here
 ///     engine/    the storage engine's files
-///     staging/   snapshots being put together; emptied at every start
+///     staging/   snapshots being put together; emptied at every start, but for fetches that may go on
 ///     RESERVE    room for when the disk is full
 public final class NodeDirectory: Sendable {
     public let path: String
@@ -178,7 +179,13 @@ public final class NodeDirectory: Sendable {
 
     /// Opens the engine that the identity names. Some need room to open.
     public func openEngine() throws(EngineError) -> any StorageEngine {
-        try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath) }
+        // First: an earlier program would misread what a crash leaves from now on.
+        if case var next = identity, next.format < DirectoryIdentity.formatNewest {
+            next.format = DirectoryIdentity.formatNewest
+            try givingRoom { () throws(EngineError) in try Self.store(next, path) }
+            identityBox.withLock { [next] in $0 = next }
+        }
+        return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath) }
     }
 
     /// Does what a start can't do without. On a full disk the reserve is given up for it.
@@ -296,6 +303,8 @@ public final class NodeDirectory: Sendable {
         }
         try makeDirectories(path)
         let lock = try DirectoryLock.working(in: path)
+        var identity = identity
+        identity.format = DirectoryIdentity.formatNewest
         return NodeDirectory(path: path, identity: identity, lock: lock)
     }
 

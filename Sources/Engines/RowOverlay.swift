@@ -25,6 +25,7 @@
         private var start: [UInt8] = []
 
         var isEmpty: Bool { rows.isEmpty }
+        var count: Int { rows.runs.reduce(0) { $0 + $1.count } }
         /// Rows that were written, without the deleted ones.
         var valueCount: Int { rows.runs.reduce(0) { $0 + $1.count { $0.valueCount >= 0 } } }
 
@@ -149,14 +150,14 @@
         }
 
         /// Shows every row in order.
-        func forEach(
-            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) throws(EngineError) -> Void
-        ) throws(EngineError) {
+        func forEach<Failure: Error>(
+            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) throws(Failure) -> Void
+        ) throws(Failure) {
             for run in rows.runs {
                 for row in run {
-                    var failure: EngineError?
+                    var failure: Failure?
                     show(row) { key, value in
-                        do throws(EngineError) { try body(key, value) } catch { failure = error }
+                        do throws(Failure) { try body(key, value) } catch { failure = error }
                     }
                     if let failure { throw failure }
                 }

@@ -14,5 +14,13 @@ package enum SliceRest {
         if isShared() { take(after: .now - start) }
     }
 
+    /// What this thread has had of the processor. It measures slices that hold no lock: while they wait for the processor, others
+    /// have it already.
+    package static var threadTime: Duration {
+        var time = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+    }
+
     package static func take(after slice: Duration) { usleep(UInt32(after(slice) / .microseconds(1))) }
 }

@@ -5,7 +5,7 @@ package final class WatchedSnapshot: ReadSnapshot {
     private let base: any ReadSnapshot
     private let check: Check
 
-    /// - Parameter check: called after each MiB that a cursor has shown, with the time that it took.
+    /// - Parameter check: called after each MiB that a cursor has shown, with what its thread has had of the processor for it.
     package init(_ base: any ReadSnapshot, check: @escaping Check) {
         self.base = base
         self.check = check
@@ -28,7 +28,7 @@ private final class WatchedCursor: Cursor {
     private let base: any Cursor
     private let check: WatchedSnapshot.Check
     private var uncheckedBytes = 0
-    private var checkedAt = ContinuousClock.now
+    private var checkedAt = SliceRest.threadTime
 
     init(_ base: any Cursor, _ check: @escaping WatchedSnapshot.Check) {
         self.base = base
@@ -42,8 +42,8 @@ private final class WatchedCursor: Cursor {
     ) throws(EngineError) -> Result? {
         if uncheckedBytes >= 1 << 20 {
             uncheckedBytes = 0
-            try check(.now - checkedAt)
-            checkedAt = .now
+            try check(max(.zero, SliceRest.threadTime - checkedAt))
+            checkedAt = SliceRest.threadTime
         }
         return try base.next { key, value in
             uncheckedBytes += key.count + value.count

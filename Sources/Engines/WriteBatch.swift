@@ -23,6 +23,8 @@ public struct WriteBatch: Sendable {
             self.keyCount = keyCount
             self.valueCount = valueCount
         }
+
+        var isPointwise: Bool { kind == .put || kind == .delete }
     }
 
     /// One operation, as `forEach` shows it. The buffers live as long as the call.
@@ -175,7 +177,7 @@ public struct WriteBatch: Sendable {
     }
 
     /// No range deletes.
-    var isPointwise: Bool { !operations.contains { $0.kind == .deleteRange || $0.kind == .deleteToEnd } }
+    var isPointwise: Bool { operations.allSatisfy(\.isPointwise) }
 
     /// Refuses what no engine may be given: empty or oversized keys, oversized values, families that don't exist.
     func validate(_ exists: (FamilyID) -> Bool) throws(EngineError) {
@@ -186,7 +188,7 @@ public struct WriteBatch: Sendable {
                 guard exists(operation.family) else { throw .familyMissing(operation.family) }
                 known = operation.family
             }
-            guard operation.kind == .put || operation.kind == .delete else { continue }
+            guard operation.isPointwise else { continue }
             if operation.keyCount == 0 { throw .unsupported("an empty key") }
             if operation.keyCount > EngineLimits.keyBytesMax {
                 throw .tooLarge(what: "key", bytes: operation.keyCount, limit: EngineLimits.keyBytesMax)

@@ -37,6 +37,7 @@ import Testing
                 "\(root)/node", engine: kind, role: role, groupId: identity.groupId, nodeId: identity.nodeId,
                 incarnation: identity.incarnation)
             let engine = try directory.openEngine()
+            #expect(try NodeDirectory.identity(at: "\(root)/node")?.format == DirectoryIdentity.formatNewest)
             let table = try FamilyTable(engine: engine)
             try table.sweepUnmapped()
             let view = try engine.snapshot()
@@ -157,7 +158,8 @@ struct RecordFile: Sendable, CustomTestStringConvertible {
 @Suite struct FixtureMaker {
     static let identities: [(name: String, identity: DirectoryIdentity)] = {
         let fresh = DirectoryIdentity(
-            engine: .rocksdb, role: "group", groupId: 100, nodeId: 2, incarnation: String(repeating: "0a", count: 16))
+            engine: .rocksdb, role: "group", groupId: 100, nodeId: 2, incarnation: String(repeating: "0a", count: 16),
+            format: 2)
         var member = fresh
         member.clusterId = String(repeating: "0b", count: 16)
         member.hasJoined = true

@@ -8,6 +8,8 @@ import Foundation
 /// These may lag. A batch that isn't buffered also puts row N into a log, which may not: it must be there once the batch
 /// was said to be logged, and wherever the rest of it is. Some put a large row into the log and delete it at once.
 ///
+/// Every other batch changes hundreds of rows in a wide family, so that engines with a journal have one.
+///
 /// With `turnover` families of their own come and go: each lives for a few batches, which set "head" in it too. And
 /// copies of the first family are exported and loaded into families of their own, which also go again.
 public struct NumberedBatches: Sendable {
@@ -16,8 +18,9 @@ public struct NumberedBatches: Sendable {
 
     public static let families = [FamilyID(2), FamilyID(3)]
     public static let log = FamilyID(4)
+    public static let wide = FamilyID(9)
     /// All that a writer makes first.
-    public static let lasting = families + [log]
+    public static let lasting = families + [log, wide]
     static let headKey = Array("head".utf8)
     private static let passingKey = Array("passing".utf8)
     /// Batches in the life of a family that comes and goes.
@@ -69,6 +72,13 @@ public struct NumberedBatches: Sendable {
         FamilyID(passing.rawValue - Self.firstPassing + Self.firstLoaded)
     }
 
+    /// `nil`: the row is deleted.
+    private func wideRows(_ number: Int) -> [(key: [UInt8], value: [UInt8]?)] {
+        guard random(number, 6, below: 2) == 0 else { return [] }
+        let (first, value) = (Int(random(number, 7, below: 1_000)), row(number))
+        return (first..<first + 600).map { ([UInt8($0 >> 8), UInt8($0 & 0xff)], ($0 + number) % 5 == 0 ? nil : value) }
+    }
+
     public func batch(_ number: Int) -> WriteBatch {
         var batch = WriteBatch()
         if durability(number) != .buffered { batch.put(Self.log, key: row(number), value: value(number)) }
@@ -86,6 +96,9 @@ public struct NumberedBatches: Sendable {
             }
             batch.put(family, key: row(number), value: value(number))
             batch.put(family, key: Self.headKey, value: row(number))
+        }
+        for (key, value) in wideRows(number) {
+            if let value { batch.put(Self.wide, key: key, value: value) } else { batch.delete(Self.wide, key: key) }
         }
         if turnover { batch.put(passingFamily(number), key: Self.headKey, value: row(number)) }
         return batch
@@ -179,6 +192,11 @@ extension NumberedBatches {
         let head = try checkRows(contents[0])
         if head < promises.head {
             throw BrokenRule("batch \(promises.head) was durable, batch \(head) is the last one there")
+        }
+        var wide: [[UInt8]: [UInt8]] = [:]
+        for number in 1..<head + 1 { for (key, value) in wideRows(number) { wide[key] = value } }
+        if try rows(of: Self.wide, in: snapshot) != wide {
+            throw BrokenRule("half a batch: the wide family is not what batch \(head) has left")
         }
         try checkLog(rows(of: Self.log, in: snapshot), promises, head: head)
         if turnover { try checkPassingFamilies(existing, promises, head: head, snapshot) }

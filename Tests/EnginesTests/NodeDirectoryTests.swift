@@ -200,6 +200,20 @@ import Testing
         }
     }
 
+    @Test func aFetchFindsItsFilesAfterARestartAndOnlyOneDoes() throws {
+        try withNode(.sqlite) { path in
+            let before = try StagingArea("\(path)/staging").resume("3.7")
+            try write("half a shard", to: "\(before)/0.chunk")
+            let node = try open(path, .sqlite)
+            node.staging.removeLeftovers(but: ["3.7"])
+            #expect(try node.staging.resume("3.70") != before)
+            #expect(try node.staging.resume("3.7") == before && fileExists("\(before)/0.chunk"))
+            #expect(try node.staging.resume("3.7") != before)
+            node.staging.leave(before)
+            #expect(try node.staging.resume("3.7") == before)
+        }
+    }
+
     @Test func stagingIsEmptiedAtEveryStart() throws {
         try withNode(.sqlite) { path in
             try FileManager.default.createDirectory(atPath: "\(path)/staging/in-1", withIntermediateDirectories: true)

@@ -13,6 +13,7 @@ struct rocksdb_options_t;
 typedef bool (*flotilla_file_remover)(const char *path);
 
 /// Has RocksDB write no file of options, and remove its files by a function, which must be the same in every call (decision 0047).
+/// Its log is written over zeros (decision 0049).
 /// With another version of RocksDB than the one that this was tested with, nothing is changed.
 void flotilla_use_file_system(struct rocksdb_options_t *options, flotilla_file_remover remove);
 

@@ -16,8 +16,9 @@
             var dropped: [(family: FamilyID, dbi: MDB_dbi, serial: UInt64)] = []
             /// Batches, or parts of them, that are visible and not yet in the file.
             var overlay = Overlay()
-            /// The overlay lies over this transaction; a later one contains it.
+            /// The overlay lies over this transaction; a later one contains it, but for `upcoming`.
             var base: Int = 0
+            var upcoming = Overlay()
             var poison: String?
         }
 
@@ -52,6 +53,11 @@
             initial.families = opened.families
             initial.dropped = opened.dropped.map { ($0.family, $0.dbi, 0) }
             initial.base = environment.lastTransaction
+            if initial.families[Journal.family] != nil {
+                let view = LMDBSnapshot(environment, try environment.beginReading(), initial.families, Overlay())
+                defer { view.close() }
+                initial.overlay = try Overlay(journaledIn: view)
+            }
             state = Mutex(initial)
         }
 
@@ -62,10 +68,24 @@
             return environment
         }
 
+        /// More than the pages of any journal's rows.
+        private static let scarceBytes: UInt64 = 256 << 20
+
+        /// In small transactions, each of which uses the pages that earlier ones have freed. One for all needs a free page for each row,
+        /// and who opens a full disk must be able to drop a family.
+        private func placeJournalIfRoomIsScarce(_ environment: LMDBEnvironment) throws(EngineError) {
+            guard state.withLock({ $0.overlay.journalKey != nil }), diskFreeBytes(path) ?? .max < Self.scarceBytes
+            else { return }
+            while let slice = state.withLock({ $0.overlay }).smallSlice {
+                try commitLog(of: WriteBatch(), with: slice, environment, state.withLock { $0.families })
+            }
+        }
+
         /// Runs one write transaction over the overlay and `body`, and moves the overlay's base behind it.
         private func commit(
             _ environment: LMDBEnvironment, _ body: (LMDBTransaction) throws(EngineError) -> Void
         ) throws(EngineError) {
+            try placeJournalIfRoomIsScarce(environment)
             let (overlay, families) = state.withLock { ($0.overlay, $0.families) }
             do throws(EngineError) {
                 try environment.write { (transaction) throws(EngineError) in
@@ -103,25 +123,28 @@
 
         public func families() throws(EngineError) -> [FamilyID] {
             _ = try opened()
-            return state.withLock { $0.families.families }
+            return state.withLock { $0.families.families }.filter { $0 != Journal.family }
         }
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
-            try locked { (environment) throws(EngineError) in
-                if state.withLock({ $0.families[family] != nil }) { return }
-                // The number was dropped a moment ago and its rows are still there: the one case that waits for them.
-                let former = state.withLock { $0.dropped.first { $0.family == family } }
-                var dbi: MDB_dbi = 0
-                try removeNames(environment, except: family)
-                try commit(environment) { (transaction) throws(EngineError) in
-                    if let former { try transaction.empty(former.dbi) }
-                    dbi = try transaction.openDatabase(LMDBEnvironment.name(family), create: true)
-                    try transaction.unmarkDropped(family)
-                }
-                state.withLock { state in
-                    state.families[family] = dbi
-                    state.dropped.removeAll { $0.family == family }
-                }
+            guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
+            try locked { (environment) throws(EngineError) in try create(family, environment) }
+        }
+
+        private func create(_ family: FamilyID, _ environment: LMDBEnvironment) throws(EngineError) {
+            if state.withLock({ $0.families[family] != nil }) { return }
+            // The number was dropped a moment ago and its rows are still there: the one case that waits for them.
+            let former = state.withLock { $0.dropped.first { $0.family == family } }
+            var dbi: MDB_dbi = 0
+            try removeNames(environment, except: family)
+            try commit(environment) { (transaction) throws(EngineError) in
+                if let former { try transaction.empty(former.dbi) }
+                dbi = try transaction.openDatabase(LMDBEnvironment.name(family), create: true)
+                try transaction.unmarkDropped(family)
+            }
+            state.withLock { state in
+                state.families[family] = dbi
+                state.dropped.removeAll { $0.family == family }
             }
         }
 
@@ -150,6 +173,7 @@
 
         public func dropFamily(_ family: FamilyID) throws(EngineError) {
             try locked { (environment) throws(EngineError) in
+                try placeJournalIfRoomIsScarce(environment)
                 // Gone from sight first: what waits for it in the overlay is not written any more, and a snapshot that
                 // begins meanwhile must not see the family without it.
                 guard let dbi = state.withLock({ $0.families.removeValue(forKey: family) }) else { return }
@@ -210,10 +234,16 @@
                 let course = state.withLock { $0.overlay.course(of: batch, durability) }
                 switch course {
                 case .write: break
+                case .journal:
+                    if families[Journal.family] != nil { return try commitJournal(with: batch, environment, families) }
+                    try create(Journal.family, environment)
                 case .wait, .flushAndWait, .logAndWait:
                     // If there is no room for what goes into the file, nothing of this batch is kept either.
                     if case .flushAndWait = course { try commit(environment) { (_) throws(EngineError) in } }
-                    if case .logAndWait = course { try commitLog(of: batch, environment, families) }
+                    if case .logAndWait = course {
+                        let slice = state.withLock { $0.overlay }.slice(beside: batch)
+                        try commitLog(of: batch, with: slice, environment, families)
+                    }
                     state.withLock { $0.overlay.add(batch, durability) }
                     return
                 }
@@ -245,7 +275,8 @@
 
         /// Commits what may not lag, under an overlay that stays.
         private func commitLog(
-            of batch: WriteBatch, _ environment: LMDBEnvironment, _ families: FamilyMap<MDB_dbi>
+            of batch: WriteBatch, with slice: Overlay.Slice, _ environment: LMDBEnvironment,
+            _ families: FamilyMap<MDB_dbi>
         ) throws(EngineError) {
             let before = state.withLock { state in
                 defer { state.base = environment.lastTransaction + 1 }
@@ -253,9 +284,13 @@
             }
             do throws(EngineError) {
                 try environment.write { (transaction) throws(EngineError) in
+                    try Self.apply(slice.rows, transaction, families) { _ in true }
                     try Self.apply(batch, transaction, families) { !$0.mayLag }
                 }
-                state.withLock { $0.base = environment.lastTransaction }
+                state.withLock { state in
+                    state.base = environment.lastTransaction
+                    state.overlay.placed(slice)
+                }
                 mark.note(UInt64(environment.lastTransaction))
             } catch {
                 state.withLock { $0.base = before }
@@ -263,9 +298,29 @@
             }
         }
 
+        private func commitJournal(
+            with batch: WriteBatch, _ environment: LMDBEnvironment, _ families: FamilyMap<MDB_dbi>
+        ) throws(EngineError) {
+            let (rows, after) = state.withLock { $0.overlay }.journaling(batch)
+            state.withLock { $0.upcoming = after }
+            defer { state.withLock { $0.upcoming = Overlay() } }
+            do throws(EngineError) {
+                try environment.write { (transaction) throws(EngineError) in
+                    try Self.apply(rows, transaction, families) { _ in true }
+                }
+            } catch {
+                throw noted(error)
+            }
+            state.withLock { ($0.overlay, $0.base) = (after, environment.lastTransaction) }
+            mark.note(UInt64(environment.lastTransaction))
+        }
+
         public func sync() throws(EngineError) {
             try locked { (environment) throws(EngineError) in
-                if state.withLock({ !$0.overlay.isEmpty }) { try commit(environment) { (_) throws(EngineError) in } }
+                // What a reader has in its overlay is of the journal.
+                if !isReadOnly, state.withLock({ !$0.overlay.isEmpty }) {
+                    try commit(environment) { (_) throws(EngineError) in }
+                }
             }
         }
 
@@ -277,7 +332,7 @@
                 let transaction = try environment.beginReading()
                 // A commit may have ended between its transaction and the reset of the overlay: what it wrote is
                 // in this transaction already.
-                let overlay = transaction.id > state.base ? Overlay() : state.overlay
+                let overlay = transaction.id > state.base ? state.upcoming : state.overlay
                 return LMDBSnapshot(environment, transaction, state.families, overlay)
             }
         }

@@ -310,8 +310,11 @@
             let checkpoint = try rocksCall("\(path): checkpoint") { rocksdb_checkpoint_object_create(database.raw, $0) }
             guard let checkpoint else { throw .io(place: path, errno: 0) }
             defer { rocksdb_checkpoint_object_destroy(checkpoint) }
-            try rocksCall("\(path): checkpoint to \(directory)") {
-                rocksdb_checkpoint_create(checkpoint, directory, 0, $0)
+            // The log is copied with the zeros at its end, which nobody may write over meanwhile.
+            try writer.withTurn { () throws(EngineError) in
+                try rocksCall("\(path): checkpoint to \(directory)") {
+                    rocksdb_checkpoint_create(checkpoint, directory, 0, $0)
+                }
             }
             try markCopy(directory)
         }

@@ -23,6 +23,8 @@
         /// What waits to be written. Changed only by who has `state`; never held while the file is written, so that
         /// snapshots don't wait for the disk.
         private let overlay = Mutex(Overlay())
+        /// The overlay of whoever sees the journal that is being written. Taken behind `overlay`, where both are.
+        private let upcoming = Mutex<Overlay?>(nil)
         /// The order in which writers get `state`.
         private let turns = TurnLock()
         let loadPace = LoadPace()
@@ -87,6 +89,20 @@
                 checkpointer = try SQLiteCheckpointer(file: file, turns: turns, log: log, fault: fault)
             }
             state = Mutex(initial)
+            if initial.families.contains(Journal.family) { try readJournal() }
+        }
+
+        private func readJournal() throws(EngineError) {
+            do throws(EngineError) {
+                let view = try snapshot()
+                defer { view.close() }
+                let found = try Overlay(journaledIn: view)
+                overlay.withLock { $0 = found }
+            } catch {
+                fault.note(error)
+                try? close()
+                throw error
+            }
         }
 
         deinit { if let scratch { removeTree(scratch, itself: true) } }
@@ -210,7 +226,8 @@
         /// same rows twice, and never newer ones under them.
         private func flush(_ writer: SQLiteConnection, _ state: inout State, synced: Bool) throws(EngineError) {
             let waiting = overlay.withLock { $0 }
-            guard !waiting.isEmpty else { return }
+            // What a reader has in its overlay is of the journal.
+            guard !waiting.isEmpty, !isReadOnly else { return }
             try transaction(writer, &state, synced: synced) { () throws(EngineError) in
                 try waiting.forEach { (family, key, value) throws(EngineError) in
                     try Self.apply(value == nil ? .delete : .put, family, key, value ?? key, writer)
@@ -229,18 +246,21 @@
         // MARK: - Families
 
         public func families() throws(EngineError) -> [FamilyID] {
-            try locked { (_, state) throws(EngineError) in state.families.sorted() }
+            try locked { (_, state) throws(EngineError) in state.families.subtracting([Journal.family]).sorted() }
         }
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
-            try locked { (writer, state) throws(EngineError) in
-                if state.families.contains(family) { return }
-                try flush(writer, &state, synced: false)
-                try transaction(writer, &state, synced: true) { () throws(EngineError) in
-                    try writer.execute(Self.makingTable(Self.table(family)))
-                }
-                state.families.insert(family)
+            guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
+            try locked { (writer, state) throws(EngineError) in try create(family, writer, &state) }
+        }
+
+        private func create(_ family: FamilyID, _ writer: SQLiteConnection, _ state: inout State) throws(EngineError) {
+            if state.families.contains(family) { return }
+            try flush(writer, &state, synced: false)
+            try transaction(writer, &state, synced: true) { () throws(EngineError) in
+                try writer.execute(Self.makingTable(Self.table(family)))
             }
+            state.families.insert(family)
         }
 
         /// The table gets another name, under which nobody looks for it.
@@ -336,7 +356,14 @@
                 try batch.validate { state.families.contains($0) }
                 let course = overlay.withLock { $0.course(of: batch, durability) }
                 switch course {
-                case .write:
+                case .journal where state.families.contains(Journal.family):
+                    let (rows, after) = overlay.withLock { $0 }.journaling(batch)
+                    upcoming.withLock { $0 = after }
+                    defer { upcoming.withLock { $0 = nil } }
+                    try write(rows, writer, &state, synced: durability != .buffered)
+                    overlay.withLock { $0 = after }
+                case .write, .journal:
+                    if course == .journal { try create(Journal.family, writer, &state) }
                     try flush(writer, &state, synced: false)
                     if batch.isEmpty {
                         if durability == .synced { try commitMark(writer, &state) }
@@ -346,9 +373,12 @@
                 case .wait, .flushAndWait, .logAndWait:
                     if case .flushAndWait = course { try flush(writer, &state, synced: false) }
                     if case .logAndWait = course {
+                        let slice = overlay.withLock { $0 }.slice(beside: batch)
                         try transaction(writer, &state, synced: true) { () throws(EngineError) in
+                            try Self.apply(slice.rows, writer) { _ in true }
                             try Self.apply(batch, writer) { !$0.mayLag }
                         }
+                        overlay.withLock { $0.placed(slice) }
                     }
                     overlay.withLock { $0.add(batch, durability) }
                 }
@@ -442,17 +472,18 @@
         public func snapshot() throws(EngineError) -> any ReadSnapshot {
             guard !readers.isClosed else { throw .closed }
             let connection = try readers.take()
+            let (waiting, next): (Overlay, Overlay?)
             do throws(EngineError) {
                 // Between the two nothing may leave the overlay for the file.
-                let waiting = try overlay.withLock { (overlay) throws(EngineError) in
+                (waiting, next) = try overlay.withLock { (overlay) throws(EngineError) in
                     try connection.beginReading()
-                    return overlay
+                    return (overlay, upcoming.withLock { $0 })
                 }
-                return SQLiteSnapshot(connection, readers, waiting)
             } catch {
                 readers.give(connection)
                 throw error
             }
+            return try SQLiteSnapshot(connection, readers, waiting, or: next)
         }
 
         // MARK: - Movement
@@ -552,44 +583,6 @@
                 if !fault.isFound { _ = checkpointer?.finish() }
             }
             if !isReadOnly, !fault.isFound { try sync() }
-        }
-    }
-
-    /// Reading connections that nobody uses just now.
-    final class SQLiteReaders: Sendable {
-        private struct State {
-            var idle: [SQLiteConnection] = []
-            var isClosed = false
-        }
-
-        private let file: String
-        private let state = Mutex(State())
-        private static let idleMax = 8
-
-        init(file: String) { self.file = file }
-
-        var isClosed: Bool { state.withLock { $0.isClosed } }
-
-        func take() throws(EngineError) -> SQLiteConnection {
-            if let idle = state.withLock({ $0.idle.popLast() }) { return idle }
-            let connection = try SQLiteConnection(path: file, readOnly: true)
-            try connection.execute("PRAGMA cell_size_check = ON")
-            try connection.execute("PRAGMA cache_size = -8192")
-            return connection
-        }
-
-        func give(_ connection: SQLiteConnection) {
-            connection.endReading()
-            state.withLock { state in
-                if !state.isClosed, state.idle.count < Self.idleMax { state.idle.append(connection) }
-            }
-        }
-
-        func close() {
-            state.withLock { state in
-                state.isClosed = true
-                state.idle = []
-            }
         }
     }
 #endif

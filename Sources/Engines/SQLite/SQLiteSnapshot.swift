@@ -9,10 +9,16 @@
         private var overlay: Overlay
         private let isClosed = Atomic<Bool>(false)
 
-        init(_ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: Overlay) {
+        /// - Parameter upcoming: the overlay, if the transaction sees its journal.
+        init(
+            _ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: Overlay, or upcoming: Overlay?
+        ) throws(EngineError) {
             self.connection = connection
             self.readers = readers
             self.overlay = overlay
+            if let upcoming, let key = upcoming.journalKey, try get(Journal.family, key: key) != nil {
+                self.overlay = upcoming
+            }
         }
 
         deinit { close() }
