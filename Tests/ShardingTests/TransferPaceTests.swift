@@ -1,3 +1,4 @@
+import Keyspace
 import Sharding
 import Telemetry
 import Testing
@@ -9,13 +10,19 @@ import Testing
         var pace = TransferPace()
         var requests = DurationHistogram()
         var now: UInt64 = 0
+        /// Requests of each shard; they go to the first ones in turn.
+        var loads: [UInt64] = [0, 0]
+        var shardsUsed = 1
 
         /// A second passes. Returns how many bytes were carried.
         @discardableResult
         mutating func pass(requests count: Int, milliseconds: UInt64, isCarrying: Bool = true) -> UInt64 {
             var carried: UInt64 = 0
             for _ in 0..<4 {
-                for _ in 0..<count / 4 { requests.record(milliseconds * 1_000_000) }
+                for number in 0..<count / 4 {
+                    requests.record(milliseconds * 1_000_000)
+                    loads[number % shardsUsed] += 1
+                }
                 var time: UInt64 = 0
                 while isCarrying, time < 250 {
                     // A piece of 256 KiB takes a quarter of a millisecond at least.
@@ -26,7 +33,7 @@ import Testing
                     time += 1
                 }
                 now += 250
-                pace.look(requests: requests, syncs: DurationHistogram(), now: now)
+                pace.look(requests: requests, syncs: DurationHistogram(), loads: loads, now: now)
             }
             return carried
         }
@@ -49,6 +56,19 @@ import Testing
         #expect(node.pace.rate == TransferPace.rateMin, "but never nothing")
         for _ in 0..<8 { carried = node.pass(requests: 1_000, milliseconds: 2) }
         #expect(carried > 500 << 20, "it is well again, and they take what they can")
+    }
+
+    /// What they write meanwhile would have to follow it.
+    @Test func aCopyDoesNotWaitForTheWritersOfItsOwnShard() {
+        var node = Node()
+        for _ in 0..<3 { node.pass(requests: 1_000, milliseconds: 2, isCarrying: false) }
+        #expect(node.pace.yields)
+        node.pace.leaving = [0]
+        #expect(!node.pace.yields && node.pace.isShared, "at once, and files still go to the disk bit by bit")
+        #expect(node.pass(requests: 1_000, milliseconds: 30) > 900 << 20)
+        node.shardsUsed = 2
+        node.pass(requests: 1_000, milliseconds: 30)
+        #expect(node.pace.yields && node.pace.rate != nil, "but for others")
     }
 
     /// However many transfers there are, and though nobody waits.

@@ -53,6 +53,18 @@ import Testing
         return (plan, part)
     }
 
+    @Test func whatAnEarlierFetchHasLeftIsKeptAsFarAsTheSourceHasTheSame() throws {
+        let files: [(String, UInt64)] = [("a", 100), ("b", 100), ("c", 100)]
+        for (crc, spared, name, offset) in [(UInt32(7), UInt64(140), "b", UInt64(40)), (8, 0, "a", 0)] {
+            var plan = Self.plan()
+            plan.resume([Self.manifest(files)]) { ["a": 100, "b": 40, "c": 101][$0.name] }
+            let turn = try #require(Self.opening(plan.begin(now: 0))).turn
+            let steps = plan.opened(Self.offer(1, files, crc: crc), turn: turn, room: Self.room, now: 1)
+            let part = try #require(Self.part(steps))
+            #expect(plan.spared == spared && part.place.name == name && part.offset == offset)
+        }
+    }
+
     @Test func filesComeOneAfterAnotherAndTheExportGoes() throws {
         var plan = Self.plan()
         let steps = plan.begin(now: 0)

@@ -31,6 +31,50 @@ import Testing
         }
     }
 
+    /// Bytes that are taken of a writer who offers so many in each millisecond.
+    private func taken(of bytes: Int, _ brake: inout WriteBrake, during time: Range<Milliseconds>) -> Int {
+        time.count { brake.admits(bytes, to: 3, now: $0) } * bytes
+    }
+
+    @Test func whoOutrunsTheFirstCopyGetsAnEighthOfTheirRate() {
+        var brake = WriteBrake()
+        brake.leaving = [3]
+        brake.curb(3, of: 16 * 16_000_000, exportedSince: 0, now: 1_000)
+        #expect(taken(of: 32_000, &brake, during: 1_000..<1_500) == 16_000_000, "a sixteenth of the shard is free")
+        #expect((3_900_000...4_100_000).contains(taken(of: 32_000, &brake, during: 1_500..<2_500)))
+        brake.allow(nil, to: 3, now: 2_500)
+        #expect(taken(of: 32_000, &brake, during: 2_500..<3_500) < 4_100_000, "also in the round that has no allowance")
+        #expect(
+            taken(of: 32_000, &brake, during: 11_000..<11_100) == 3_200_000, "a target that falls silent slows nobody")
+        #expect(!brake.isOn)
+    }
+
+    @Test func aCurbEndsWithItsMoveThoughItsExportGoesOn() {
+        var brake = WriteBrake()
+        brake.leaving = [3]
+        brake.curb(3, of: 0, exportedSince: 0, now: 1_000)
+        brake.leaving = []
+        brake.curb(3, of: 0, exportedSince: 0, now: 1_001)
+        #expect(!brake.isOn)
+    }
+
+    @Test func whoIsSlowerThanTheFirstCopyNoticesNothing() {
+        var brake = WriteBrake()
+        brake.leaving = [3]
+        brake.curb(3, of: 256 << 20, exportedSince: 0, now: 1_000)
+        #expect(taken(of: 2_000, &brake, during: 1_000..<9_000) == 16_000_000)
+    }
+
+    @Test func whoWaitsBehindACurbIsWokenWhenItOpens() throws {
+        var door = Door()
+        door.brake.leaving = [3]
+        door.brake.curb(3, of: 0, exportedSince: 0, now: 0)
+        for write in 0...1 { #expect(door.ask(write, of: write == 0 ? 1 << 20 : 100_000, now: 1_000) == .taken) }
+        #expect(door.ask(2, now: 1_000) == .waits)
+        let alarm = try #require(door.alarm(now: 1_000) as Milliseconds?)
+        #expect((1_080...1_100).contains(alarm) && door.time(alarm, alarm: alarm).taken == [2])
+    }
+
     @Test func writesGetTheirTurnsInTheOrderInWhichTheyCame() throws {
         var door = Door.slowed(to: 100)
         var taken = [0, 1].filter { door.ask($0, now: 1_000) == .taken }

@@ -119,6 +119,11 @@ final class MoveSource: Sendable {
     }
 
     func hear(_ map: ShardMap) {
+        let leaving = Set(
+            map.moves.filter { $0.move.from == node.options.gid && $0.move.phase == .moving }.map(\.shard))
+        node.pacer.note(leaving: leaving)
+        desk.withLock { $0.brake.leaving = leaving }
+        giveTurns()
         for (waiters, fate) in handOvers.withLock({ $0.heard(map, in: node.options.gid) }) {
             for waiter in waiters { waiter(fate) }
         }
@@ -231,14 +236,19 @@ final class MoveSource: Sendable {
         guard let copy = try reader.copy(of: shard, missing: host.status.waitsFor) else { throw Self.notMoving(shard) }
         guard case .family(let family) = copy.rows else { return (bigEndianBytes(copy.through), []) }
         let name = "an export of shard \(shard.shard)"
-        let promise = try node.promiseRoom(for: name, node.engine.statistics(of: family).bytes)
+        let size = try node.engine.statistics(of: family).bytes
+        let promise = try node.promiseRoom(for: name, size)
         defer { withExtendedLifetime(promise) {} }
         // For what is frozen somebody may be waiting.
-        let mayRest = try node.engine.capabilities.snapshotsMayLinger && reader.frozen(shard) == nil
-        let restsUntil = mayRest ? HostClock.monotonic() + Self.restingMax : 0
-        let watched = WatchedSnapshot(snapshot) { [node] (slice) throws(EngineError) in
+        let (isServed, began) = (try reader.frozen(shard) == nil, HostClock.monotonic())
+        let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + Self.restingMax : 0
+        let watched = WatchedSnapshot(snapshot) { [self] (slice) throws(EngineError) in
             guard node.space.hasRoom else { throw .noSpace(place: directory) }
-            if HostClock.monotonic() < restsUntil, node.pacer.isShared { SliceRest.take(after: slice) }
+            let (pace, now) = (node.pacer.pace, HostClock.monotonic())
+            if isServed, pace.servesOnlyLeaving {
+                desk.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
+            }
+            if now < restsUntil, pace.yields { SliceRest.take(after: slice) }
         }
         do throws(EngineError) {
             let manifest = try host.export(family, from: watched, formats: formats, to: "\(directory)/0")

@@ -160,6 +160,8 @@ final class MoveTarget: Sendable {
         guard state.withLock({ $0.desk.beginKeeping(order.shard) }) else { return }
         let (staging, source) = (node.directory.staging, SourceGroup(party: order.source, addresses: order.addresses))
         do {
+            let (bytes, room) = (try await size(of: order.shard.shard), node.directory.freeBytes ?? .max)
+            guard node.exports.mayKeep(bytes, free: room - min(room, bytes)) else { throw Self.tooMuchKept }
             let directory = try staging.make("kept")
             var isKept = false
             defer { if !isKept { staging.removeSoon(directory) } }
@@ -170,23 +172,41 @@ final class MoveTarget: Sendable {
             }
             let free = node.directory.freeBytes ?? .max
             isKept = node.exports.keep(order.shard, files, at: directory, in: staging, for: members, free: free)
-            guard isKept else { throw MoveObstacle(text: "too much is kept for the room that is left") }
+            guard isKept else { throw Self.tooMuchKept }
             node.log.info("keeps the files of shard \(order.shard.shard) for members that are away")
         } catch {
             node.log.info("members that lack shard \(order.shard.shard) will need a snapshot: \(reason(of: error))")
         }
     }
 
+    private static let tooMuchKept = MoveObstacle(text: "too much is kept for the room that is left")
+
+    /// Bytes of a shard that is served here, as the engine estimates them.
+    private func size(of shard: ShardID) async throws -> UInt64 {
+        let node = node
+        let family = try await offload {
+            let snapshot = try node.engine.snapshot()
+            defer { snapshot.close() }
+            return try GroupReader(node.layout, in: snapshot).family(shard)
+        }
+        guard let family else { return 0 }
+        // SQLite counts.
+        return try await offloadLong { try node.engine.statistics(of: family).bytes }
+    }
+
     private func bring(
         _ call: StageCall, _ host: ReplicaHost<GroupMachine>, _ progress: TransferProgress
     ) async throws {
         let (order, staging) = (call.order, node.directory.staging)
-        let directory = try staging.make("in")
-        defer { staging.removeSoon(directory) }
+        let directory = try staging.resume(Self.stagingName(order.shard))
+        // Whoever has given the order has gone, or this node stops: the next order goes on from here.
+        var isFetched = false
+        defer { if Task.isCancelled, !isFetched { staging.leave(directory) } else { staging.removeSoon(directory) } }
         let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
         let (fetched, holder) = try await fetch(
             order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: host.formats,
             into: directory, progress)
+        isFetched = true
         guard let through = fetched.header.withUnsafeBytes({ bigEndianNumber($0) }) else {
             throw MoveObstacle(text: "group \(holder) doesn't say as of when its copy is")
         }
@@ -219,8 +239,11 @@ final class MoveTarget: Sendable {
             "copied shard \(order.shard.shard) from group \(holder)",
             metadata: [
                 "epoch": "\(order.shard.epoch)", "form": "\(manifest?.format ?? "none")", "as of": "\(through)",
+                "bytes resumed": "\(fetched.spared)",
             ])
     }
+
+    private static func stagingName(_ shard: ShardEpoch) -> String { "\(shard.shard).\(shard.epoch)" }
 
     /// Some engines look at the content hash themselves. What has merely been damaged on its way is fetched again.
     private func load(
@@ -251,7 +274,9 @@ final class MoveTarget: Sendable {
                 let reader = GroupReader(node.layout, in: snapshot)
                 let stale = try reader.staleStagedShards()
                 try host.discardStaged(desk.removable(stale).map(StagedShard.name))
-                return try reader.undecided()
+                let undecided = try reader.undecided()
+                node.directory.staging.removeLeftovers(but: undecided.map(Self.stagingName))
+                return undecided
             }
         } catch {
             node.log.warning("sweeping staged shards: \(error)")

@@ -109,7 +109,13 @@ final class Node<Machine: StateMachine>: Sendable {
         self.pacer = pacer
         let exports = ExportDesk(pacer)
         self.exports = exports
-        spaceTask = Task { await space.run(makeRoom: exports.removeKept) }
+        let staging = directory.staging
+        spaceTask = Task {
+            await space.run {
+                exports.removeKept()
+                staging.removeLeftovers(but: [])
+            }
+        }
         pacerTask = Task { await pacer.run() }
     }
 
@@ -475,7 +481,7 @@ extension RaftCore.Resignation {
     fileprivate var words: String {
         switch self {
         case .nobodyAnswers: "no majority of the members has answered for an election timeout"
-        case .diskStands: "its disk has finished no write for an election timeout"
+        case .diskStands: "its disk has finished no write for too long"
         case .isBlocked: "what the next entry of its log needs isn't here yet"
         case .isRemoved: "it is a member no more"
         }

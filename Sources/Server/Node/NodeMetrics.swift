@@ -110,7 +110,8 @@ package final class NodeMetrics: Sendable {
     var waits: TransferPacer.Waits {
         var requests = DurationHistogram()
         for operation in operations { requests += operation.latency.value }
-        return TransferPacer.Waits(requests: requests, syncs: diskSync.value)
+        return TransferPacer.Waits(
+            requests: requests, syncs: diskSync.value, loads: loads.withLock { $0.map { $0.reads + $0.writes } })
     }
 
     /// Adds what was counted to a node's status.

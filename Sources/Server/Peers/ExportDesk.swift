@@ -82,6 +82,8 @@ final class ExportDesk: Sendable {
         return isKept
     }
 
+    func mayKeep(_ bytes: UInt64, free: UInt64) -> Bool { state.withLock { $0.table.mayKeep(bytes, free: free) } }
+
     /// Room is short.
     func removeKept() { remove { $0.removeKept() } }
 

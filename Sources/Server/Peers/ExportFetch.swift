@@ -44,6 +44,8 @@ final class ExportFetch: Sendable {
         var manifests: [FamilyManifest]
         /// For what is made of them.
         var room: DiskRoom.Promise?
+        /// Bytes that an earlier try had brought.
+        var spared: UInt64
     }
 
     private enum Input: Sendable {
@@ -78,7 +80,7 @@ final class ExportFetch: Sendable {
     /// - Parameters:
     ///   - addresses: of those who have it, in the order in which they are asked.
     ///   - subject: whose it is, for people.
-    ///   - directory: an empty one, which the files come into.
+    ///   - directory: which the files come into: an empty one, or that of an earlier fetch.
     ///   - space: of its disk.
     ///   - isWanted: asked now and then; ends the fetch.
     init(
@@ -101,13 +103,18 @@ final class ExportFetch: Sendable {
     /// Returns when everything is here; throws a `MoveObstacle` if nobody has it all.
     func run() async throws -> Fetched {
         defer { end() }
-        var steps = state.withLock { $0.plan.begin(now: HostClock.monotonic()) }
+        let earlier = earlierManifests
+        var steps = state.withLock { state in
+            state.plan.resume(earlier) { fileBytes(path($0)) }
+            return state.plan.begin(now: HostClock.monotonic())
+        }
         var next = inputs.makeAsyncIterator()
         while true {
             for step in steps {
                 switch step {
                 case .done(let header, let manifests):
-                    return Fetched(header: header, manifests: manifests, room: state.withLock { $0.promise })
+                    let (room, spared) = state.withLock { ($0.promise, $0.plan.spared) }
+                    return Fetched(header: header, manifests: manifests, room: room, spared: spared)
                 case .failed(let sentence):
                     throw MoveObstacle(
                         text: sentence, lacksRoom: state.withLock { $0.plan.lacksRoom } || !space.hasRoom)
@@ -193,6 +200,14 @@ final class ExportFetch: Sendable {
 
     private func path(_ place: TransferPlan.Place) -> String { "\(directory)/\(place.family)/\(place.name)" }
 
+    /// Says what the files are the beginnings of. Nothing is synced for it: what a power cut has spoiled fails its checksum.
+    private var manifestsPath: String { "\(directory)/manifests.json" }
+
+    private var earlierManifests: [FamilyManifest] {
+        guard let bytes = try? readFile(manifestsPath, limit: 64 << 20) else { return [] }
+        return (try? JSONDecoder().decode([FamilyManifest].self, from: Data(bytes))) ?? []
+    }
+
     private func arrange(_ families: Int, _ keeping: Set<TransferPlan.Place>) throws {
         for family in directoryEntries(directory) ?? [] {
             for name in directoryEntries("\(directory)/\(family)") ?? []
@@ -201,6 +216,7 @@ final class ExportFetch: Sendable {
             }
         }
         for family in 0..<families { try makeDirectories("\(directory)/\(family)", isPassing: true) }
+        try writeFile(manifestsPath, Array(try JSONEncoder().encode(state.withLock { $0.plan.manifests })))
     }
 
     private func read(_ part: TransferPlan.Part) async throws -> Input {
@@ -246,7 +262,7 @@ final class ExportFetch: Sendable {
     }
 
     private func goesToDisk(_ part: TransferPlan.Part) -> Bool {
-        let isShared = pacer.isShared
+        let isShared = pacer.pace.isShared
         return state.withLock { $0.plan.goesToDisk(part.place, isShared: isShared) }
     }
 

@@ -1,4 +1,5 @@
 internal import Engines
+internal import Keyspace
 internal import RaftHost
 internal import RaftLog
 internal import Sharding
@@ -13,6 +14,8 @@ final class TransferPacer: Sendable {
         var requests: DurationHistogram
         /// The log, for the disk.
         var syncs: DurationHistogram
+        /// Requests of each shard.
+        var loads: [UInt64]
     }
 
     /// So often without a transfer, too: what is usual must be known when one begins.
@@ -48,14 +51,16 @@ final class TransferPacer: Sendable {
         }
         guard isDue else { return }
         let waits = waits()
-        state.withLock { $0.pace.look(requests: waits.requests, syncs: waits.syncs, now: now) }
+        state.withLock { $0.pace.look(requests: waits.requests, syncs: waits.syncs, loads: waits.loads, now: now) }
     }
 
-    /// Others use the node.
-    var isShared: Bool {
+    /// As it is now.
+    var pace: TransferPace {
         look()
-        return state.withLock { $0.pace.isShared }
+        return state.withLock { $0.pace }
     }
+
+    func note(leaving: Set<ShardID>) { state.withLock { $0.pace.leaving = leaving } }
 
     /// The fingerprints of a family that nobody changes. On a thread that may wait.
     ///
@@ -63,11 +68,13 @@ final class TransferPacer: Sendable {
     func hashes(of family: FamilyID, in engine: any StorageEngine, hasTime: Bool) throws(EngineError) -> ShardHashes {
         var scan = ShardScan(family)
         while !scan.isOver {
-            try SliceRest.follow(if: hasTime && isShared) { () throws(EngineError) in
+            let start = SliceRest.threadTime
+            do {
                 let snapshot = try engine.snapshot()
                 defer { snapshot.close() }
                 try scan.readSlice(in: snapshot)
             }
+            if hasTime, pace.yields { SliceRest.take(after: SliceRest.threadTime - start) }
         }
         return scan.hashes
     }

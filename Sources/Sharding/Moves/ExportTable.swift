@@ -92,12 +92,15 @@ public struct ExportTable: Sendable {
     public mutating func keep(
         _ shard: ShardEpoch, as number: UInt64, for members: Int, bytes: UInt64, free: UInt64, now: Milliseconds
     ) -> Bool {
-        let sizes = exports.values.compactMap { $0.kept?.bytes }
-        guard kept(shard) == nil, exports[number] == nil, sizes.count < Self.keptMax,
-            sizes.reduce(bytes, +) <= free / Self.freeFactor
-        else { return false }
+        guard kept(shard) == nil, exports[number] == nil, mayKeep(bytes, free: free) else { return false }
         exports[number] = Export(isMade: true, holders: members, usedAt: now, kept: (shard, bytes))
         return true
+    }
+
+    /// Whether `keep` would take so many bytes: nobody needs to fetch what it wouldn't.
+    public func mayKeep(_ bytes: UInt64, free: UInt64) -> Bool {
+        let sizes = exports.values.compactMap { $0.kept?.bytes }
+        return sizes.count < Self.keptMax && sizes.reduce(bytes, +) <= free / Self.freeFactor
     }
 
     /// Room is short: what is kept goes.

@@ -1,3 +1,4 @@
+public import Keyspace
 public import RaftLog
 public import Telemetry
 
@@ -6,6 +7,8 @@ public import Telemetry
 /// Nobody is asked how fast a disk or a processor is. While transfers are under way, what others wait for is compared with what
 /// they waited for without: if a twentieth of them waits more than twice as long, the transfers get half of what they took,
 /// and a quarter more each time it is well again. Without anybody to wait there is no limit.
+///
+/// Those who use a shard that is leaving aren't others: whatever they write while its copy waits has to follow it.
 public struct TransferPace: Sendable {
     /// Bytes a second that transfers get whatever others feel, so that they come to an end.
     public static let rateMin: UInt64 = 16 << 20
@@ -46,6 +49,8 @@ public struct TransferPace: Sendable {
 
     private var requests = Measure()
     private var syncs = Measure()
+    /// Requests of each shard: so far, and between the last two looks.
+    private var loads: (total: [UInt64], lately: [UInt64]) = ([], [])
     private var lookedAt: Milliseconds?
     /// Bytes since then.
     private var carried: UInt64 = 0
@@ -60,19 +65,39 @@ public struct TransferPace: Sendable {
     /// - Parameter limit: bytes a second; `nil`: only what others feel counts.
     public init(limit: UInt64? = nil) { self.limit = limit.map { max(1, $0) } }
 
-    /// Others used the node at the last look: scans rest between their slices.
+    /// Shards that are on their way to another group.
+    public var leaving: Set<ShardID> = []
+
+    /// Somebody used the node at the last look: files go to the disk bit by bit.
     public var isShared: Bool { requests.isWaitedFor || syncs.isWaitedFor }
 
+    /// Clients used the node, and none but those of shards that are leaving. A few are enough: they may be so few because they wait.
+    public var servesOnlyLeaving: Bool {
+        let own = leaving.reduce(0) { $0 + (loads.lately.indices.contains($1.index) ? loads.lately[$1.index] : 0) }
+        return own >= Self.countMin && loads.lately.reduce(0, +) == own
+    }
+
+    /// Exports and scans rest between their slices.
+    public var yields: Bool { isShared && !servesOnlyLeaving }
+
     /// A look at what the node has counted since it began: how long its clients waited, and its log for the disk.
-    public mutating func look(requests: DurationHistogram, syncs: DurationHistogram, now: Milliseconds) {
+    ///
+    /// - Parameter loads: requests of each shard, by its number.
+    public mutating func look(
+        requests: DurationHistogram, syncs: DurationHistogram, loads: [UInt64] = [], now: Milliseconds
+    ) {
         let since = now - min(now, lookedAt ?? now)
         guard lookedAt == nil || since >= Self.interval else { return }
+        let before = self.loads.total
+        self.loads = (loads, loads.indices.map { loads[$0] - min(loads[$0], $0 < before.count ? before[$0] : 0) })
         let isBusy = carried > 0
         let areRequestsSlow = self.requests.isSlow(requests, isBusy: isBusy)
         let areSyncsSlow = self.syncs.isSlow(syncs, isBusy: isBusy)
         let took = since == 0 ? 0 : carried * 1000 / since
         (lookedAt, carried) = (now, 0)
-        if areRequestsSlow || areSyncsSlow {
+        if servesOnlyLeaving {
+            rate = nil
+        } else if areRequestsSlow || areSyncsSlow {
             rate = max(Self.rateMin, min(rate ?? .max, took) / 2)
         } else if let limit = rate {
             // Where less comes than is allowed, nothing needs a limit.

@@ -112,6 +112,8 @@ public struct TransferPlan: Sendable {
     /// Bytes of files: how many are here, and how many it will be. 0 of 0 before a source has said.
     public private(set) var copied: UInt64 = 0
     public private(set) var total: UInt64 = 0
+    /// Those of `copied` that were here already when the last source made its offer.
+    public private(set) var spared: UInt64 = 0
     /// What this disk needs from now on, for files and for what is made of them. 0: nothing is being fetched.
     public private(set) var roomNeeded: UInt64 = 0
     /// An offer was refused for want of room on this disk.
@@ -155,6 +157,25 @@ public struct TransferPlan: Sendable {
 
     // MARK: - Inputs
 
+    /// Before `begin`: what an earlier fetch has left on this disk. It stays as far as a source has the same files.
+    ///
+    /// - Parameters:
+    ///   - manifests: of the offer that was being read.
+    ///   - bytes: of a file as it is; `nil`: there is none.
+    public mutating func resume(_ manifests: [FamilyManifest], bytes: (Place) -> UInt64?) {
+        for (family, manifest) in manifests.enumerated() {
+            for file in manifest.files where Self.isSafe(file.name) {
+                let place = Place(family: family, name: file.name)
+                guard let present = bytes(place), present <= file.bytes else { continue }
+                here[place] = (file, present)
+                made.insert(place)
+            }
+        }
+    }
+
+    /// What is being read, for whoever may have to `resume`.
+    public var manifests: [FamilyManifest] { offer?.manifests ?? [] }
+
     public mutating func begin(now: Milliseconds) -> [Step] { open(now) }
 
     /// - Parameter room: bytes that may be used on this disk.
@@ -188,7 +209,7 @@ public struct TransferPlan: Sendable {
         here = fitting
         made.formIntersection(fitting.keys)
         copied = fitting.values.reduce(0) { $0 + $1.bytes }
-        total = needed
+        (total, spared) = (needed, copied)
         roomNeeded = neededHere == .max ? .max : neededHere - copied
         guard roomNeeded <= room, roomNeeded < .max else {
             let missing = roomNeeded >> 20

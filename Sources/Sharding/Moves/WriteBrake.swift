@@ -5,10 +5,13 @@ public import RaftLog
 /// that falls silent slows nobody.
 public struct WriteBrake: Sendable {
     private var allowances: [ShardID: Allowance] = [:]
+    /// Of shards that have no allowance yet.
+    private var curbs: [ShardID: WriteCurb] = [:]
     /// When the next round of each copy was begun, to know how long one takes.
     private var rounds: [ShardID: Milliseconds] = [:]
 
     private static let allowanceLasts: Milliseconds = 2_000
+    private static let curbLastsMax: Milliseconds = 30_000
     /// What writes to a shard under an allowance have cost since it was last weighed.
     private var scales: [ShardID: Scale] = [:]
 
@@ -61,12 +64,18 @@ public struct WriteBrake: Sendable {
 
     public init() {}
 
+    /// Shards that are being copied, as the map says. Only they are curbed: an export goes on for a while behind the end of its move.
+    public var leaving: Set<ShardID> = [] {
+        didSet { curbs = curbs.filter { leaving.contains($0.key) } }
+    }
+
     /// Somebody's writes are slowed, or were lately.
-    public var isOn: Bool { !allowances.isEmpty }
+    public var isOn: Bool { !allowances.isEmpty || !curbs.isEmpty }
 
     /// Whether a write of so many bytes is taken now.
     public mutating func admits(_ bytes: Int, to shard: ShardID, now: Milliseconds) -> Bool {
-        guard let allowance = allowances[shard] else { return true }
+        if curbs.values.contains(where: { $0.until <= now }) { curbs = curbs.filter { $0.value.until > now } }
+        guard let allowance = allowances[shard] else { return curbs[shard]?.admits(bytes, now: now) ?? true }
         guard now < allowance.until else {
             allowances[shard] = nil
             return true
@@ -77,6 +86,17 @@ public struct WriteBrake: Sendable {
         let weight = scales[shard]?.weight ?? 1
         allowances[shard]?.taken += UInt64(min(Double(Self.allowanceMax), Double(bytes) * weight))
         return true
+    }
+
+    /// Now and then while an export of the shard is made that nobody else keeps waiting. To fetch and load it takes some times as long
+    /// again, and nothing is heard of that here.
+    ///
+    /// - Parameter size: of the shard, in bytes.
+    public mutating func curb(_ shard: ShardID, of size: UInt64, exportedSince since: Milliseconds, now: Milliseconds) {
+        guard !slows(shard), leaving.contains(shard) else { return }
+        var curb = curbs[shard].flatMap { $0.until > now ? $0 : nil } ?? WriteCurb(size: size, now: now)
+        curb.until = max(curb.until, now + min(Self.curbLastsMax, Self.allowanceLasts + 8 * (now - min(now, since))))
+        curbs[shard] = curb
     }
 
     /// Once in each round.
@@ -91,10 +111,11 @@ public struct WriteBrake: Sendable {
     }
 
     /// When the next write of a shard is taken, unless that changes meanwhile.
-    func opens(_ shard: ShardID) -> Milliseconds { allowances[shard]?.opensAt ?? 0 }
+    func opens(_ shard: ShardID) -> Milliseconds { allowances[shard]?.opensAt ?? curbs[shard]?.opensAt ?? 0 }
 
     /// A member of the target is at it: what was allowed holds on.
     public mutating func renew(_ shard: ShardID, now: Milliseconds) {
+        if let until = curbs[shard]?.until, now < until { curbs[shard]?.until = max(until, now + Self.allowanceLasts) }
         guard let allowance = allowances[shard], now < allowance.until else { return }
         allowances[shard]?.until = now + Self.allowanceLasts
     }
@@ -106,6 +127,7 @@ public struct WriteBrake: Sendable {
         let before = rounds.updateValue(now, forKey: shard) ?? now
         // What was written without an allowance was not weighed.
         if bytes == nil || !slows(shard) { scales[shard] = nil }
+        if bytes != nil { curbs[shard] = nil }
         allowances[shard] = bytes.map { bytes in
             Allowance(
                 bytes: min(bytes, Self.allowanceMax), since: now, lasts: max(1, (now - min(now, before)) / 2),
@@ -115,6 +137,7 @@ public struct WriteBrake: Sendable {
 
     package mutating func release(_ shard: ShardID) {
         allowances[shard] = nil
+        curbs[shard] = nil
         rounds[shard] = nil
         scales[shard] = nil
     }
