@@ -178,9 +178,11 @@ public struct ClusterBench: Sendable {
         let present = work == .put ? keySpace : Swift.min(keySpace, 20_000)
         var draw = KeyDraw(count: present, exponent: skew, seed: UInt64(number))
         while let start = schedule.next(), start < end {
-            if start > .now { try? await Task.sleep(until: start, clock: .continuous) }
-            // What is due by now and can't begin any more is `notBegun`.
-            if ContinuousClock.now >= end { break }
+            if rate != nil {
+                if start > .now { try? await Task.sleep(until: start, clock: .continuous) }
+                // What is due by now and can't begin any more is `notBegun`.
+                if ContinuousClock.now >= end { break }
+            }
             let key = Self.key(draw.next())
             do throws(ClientError) {
                 if work == .get || (work == .mix && draw.flip()) {

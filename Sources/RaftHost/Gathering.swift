@@ -7,7 +7,7 @@ package import RaftLog
 package struct Gathering<Request: Sendable>: Sendable {
     /// In milliseconds. Where an answer takes longer, nobody waits: a member may be an ocean away.
     package static var timeMax: Milliseconds { 5 }
-    package static var countMax: Int { 256 }
+    package static var countMax: Int { 96 }
 
     private var requests: [Request] = []
     private var lastTaken: Milliseconds = 0

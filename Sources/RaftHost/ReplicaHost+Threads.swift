@@ -82,7 +82,11 @@ extension ReplicaHost {
         // Before anyone hears of what is new in it.
         publish(driving.driver, condition: nil, sent: 0, looksAround: isTick)
         for event in driving.news() {
+            // What is committed waits for the writer too, and its callers can have it from the next leader.
+            let stuck =
+                if case .resigned(.diskStands) = event { waiters.withLock { $0.takeProposals() } } else { [Waiter]() }
             tell { [self] in
+                for proposal in stuck { proposal.fail(.unknown) }
                 observe(event)
                 if case .roleChanged(.follower, _, _) = event { reading.forget() }
             }

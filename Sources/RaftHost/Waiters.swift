@@ -84,6 +84,11 @@ struct WaiterTable {
         return waiter
     }
 
+    mutating func takeProposals() -> [Waiter] {
+        let tokens = waiting.filter { if case .proposal = $0.value { true } else { false } }.keys.sorted()
+        return tokens.compactMap { take($0) }
+    }
+
     mutating func takeAll() -> [Waiter] {
         defer { (waiting, count) = ([:], 0) }
         return Array(waiting.values)

@@ -6,7 +6,7 @@ public struct Entry: Sendable, Equatable {
         /// A command of the state machine.
         case command = 0
         /// The entry with which a leader opens its term (section 5.4.2 of the paper: only entries of
-        /// the current term are committed by counting).
+        /// the current term are committed by counting), or tries the others' disks. It does nothing.
         case opening = 1
         /// A change of the membership.
         case membership = 2

@@ -28,6 +28,12 @@ extension RaftCore {
         return .success(position)
     }
 
+    /// An entry that does nothing; `nil` while the office is being passed on.
+    mutating func proposeNothing() -> LogPosition? {
+        guard role == .leader, transferTarget == nil, departure == nil else { return nil }
+        return appendToOwnLog(kind: .opening, payload: [], stamp: 0)
+    }
+
     /// A refusal as an error.
     public struct RefusalError: Error, Sendable, Equatable {
         public let refusal: Refusal

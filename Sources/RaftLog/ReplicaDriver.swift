@@ -95,6 +95,8 @@ public struct ReplicaDriver: Sendable {
     private var movedAt: Milliseconds = 0
     /// From this tick on a majority has had entries that this leader's disk lacks.
     private var outrunSince: Milliseconds?
+    /// Of a leader, while its disk stands.
+    private var probe: DiskProbe?
     /// How long writes that promises depend on have taken lately.
     private var usualWrite: Milliseconds = 0
     private var discardedFamilies: [FamilyID] = []
@@ -138,7 +140,8 @@ public struct ReplicaDriver: Sendable {
         core.tick(now: now)
         owesApplying = true
         outrunSince = core.isLeader && core.commit > core.durable ? outrunSince ?? now : nil
-        if core.isLeader, configuration.core.plant != .noStallStepDown, isDiskInTheWay(now) {
+        let standsAlone = probeDisk(now)
+        if core.isLeader, configuration.core.plant != .noStallStepDown, standsAlone || isDiskInTheWay(now) {
             core.stepDown(because: .diskStands)
         }
         if core.isBlocked { core.stepDown(because: .isBlocked) }
@@ -154,6 +157,19 @@ public struct ReplicaDriver: Sendable {
         guard hasDiskStood(for: patienceWithDisk, now), core.membership.voters.count > 1 else { return false }
         if let outrunSince, now >= outrunSince + configuration.core.electionTimeout / 3 { return true }
         return !isDiskFull && hasDiskStood(for: 3 * configuration.core.electionTimeout, now)
+    }
+
+    /// Whether this leader's disk has stood for a third of an election timeout, or for eight of its usual writes, while the others'
+    /// are well.
+    private mutating func probeDisk(_ now: Milliseconds) -> Bool {
+        let patience = max(configuration.core.electionTimeout / 3, 8 * usualWrite)
+        // Two voters commit nothing without each other.
+        guard core.isLeader, !isDiskFull, core.membership.voters.count > 2, hasDiskStood(for: patience / 2, now) else {
+            probe = nil
+            return false
+        }
+        probe = probe ?? core.proposeNothing().map { DiskProbe(index: $0.index, sentAt: now) }
+        return probe?.showsOthersWell(commit: core.commit, patience: patience, now: now) ?? false
     }
 
     /// The disk has no room, and is tried again and again. That costs an office only if others get on without it: where all disks
@@ -177,9 +193,10 @@ public struct ReplicaDriver: Sendable {
         return min(max(timeout, 8 * usualWrite), 3 * timeout)
     }
 
-    /// - Parameter time: since the disk could begin. None for what was written together with the one before.
-    private mutating func noteWrite(_ time: Milliseconds) {
-        if time > 0 { usualWrite = (3 * usualWrite + time) / 4 }
+    private mutating func noteWrite(issuedAt: Milliseconds) {
+        let time = core.now - min(core.now, max(issuedAt, completedAt))
+        // What was written together with the one before says nothing; a write of less than a millisecond does.
+        if time > 0 || issuedAt >= core.now { usualWrite = (3 * usualWrite + time) / 4 }
     }
 
     /// What the machine's wall clock shows, in Unix milliseconds. Call it at least as often as `tick`.
@@ -251,7 +268,7 @@ public struct ReplicaDriver: Sendable {
             pending.first?.serial == completion.serial,
             "write \(completion.serial) completed out of order, expected \(String(describing: pending.first?.serial))")
         var write = pending.removeFirst()
-        if write.needsSync { noteWrite(core.now - min(core.now, max(write.issuedAt, completedAt))) }
+        if write.needsSync { noteWrite(issuedAt: write.issuedAt) }
         completedAt = core.now
         if let last = write.lastEntry {
             var cut = cuts.filter { $0.serial > write.serial }.map(\.index).min()

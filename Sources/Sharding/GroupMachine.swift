@@ -40,8 +40,9 @@ public struct GroupMachine: StateMachine {
             token.withUnsafeBytes { hasher.combine(bytes: $0) }
         }
     }
+    private typealias Sessions = [SessionKey: SessionRow]
     /// Session rows as this batch leaves them; clean ones stay as a cache.
-    private var sessions: [SessionKey: SessionRow] = [:]
+    private var sessions: Sessions = [:]
     /// With the entry that has changed them last.
     private var dirtySessions: [SessionKey: LogIndex] = [:]
     private var dirtyShards: Set<ShardID> = []
@@ -278,35 +279,38 @@ public struct GroupMachine: StateMachine {
             return .failure(.invalid("a session token has \(SessionStamp.tokenBytes) bytes"))
         }
         let sessionKey = SessionKey(shard: shard, token: stamp.token)
-        let (before, isNew): (SessionRow, Bool)
+        let (place, isNew): (Sessions.Index, Bool)
         let now = time(of: shard, in: context)
         switch try session(sessionKey, stamp, now: now, family: family, at: index, in: &context) {
-        case .success(let found): (before, isNew) = found
+        case .success(let found): (place, isNew) = found
         case .failure(let refusal): return .failure(refusal)
         }
-        var row = before
-        if let answer = row.answer(to: stamp.sequence) { return .success(answer) }
-        if stamp.sequence < row.lowest {
+        // The row is changed where it lies: with many writes under way a copy costs more than all the rest.
+        var isChanged = isNew
+        switch sessions.values[place].admit(stamp) {
+        case .answered(let answer): return .success(answer)
+        case .forgotten:
             return .failure(.invalid("write \(stamp.sequence) of the session was answered, and its answer forgotten"))
+        case .full(let count): return .failure(.busy("the session has \(count) unanswered writes in shard \(shard)"))
+        case .admitted(let hasForgotten): isChanged = isChanged || hasForgotten
         }
-        row.forget(below: min(stamp.lowestUnanswered, stamp.sequence))
-        if plant == .forgetsAnswersEarly { row.answers.removeAll { $0.sequence < stamp.sequence } }
-        // The lowest always finds room: its answer is what lets the client acknowledge the others.
-        guard row.hasRoom || stamp.sequence == row.lowest else {
-            return .failure(.busy("the session has \(row.answers.count) unanswered writes in shard \(shard)"))
-        }
+        if plant == .forgetsAnswersEarly { sessions.values[place].answers.removeAll { $0.sequence < stamp.sequence } }
+        let lowest = sessions.values[place].lowest
         invariant(
-            stamp.sequence >= row.lowest,
-            "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(row.lowest) are forgotten"
+            stamp.sequence >= lowest,
+            "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(lowest) are forgotten"
         )
         let result = try execute(&self, shard, family, &context)
         // The row is kept after a refusal too: a session that is counted has one.
         if case .success(let answer) = result, !(plant == .forgetsDeletes && answer.isOfDelete) {
-            row.record(answer, for: stamp.sequence)
+            guard let place = sessions.index(forKey: sessionKey) else {
+                invariantFailure("entry \(index) has lost its session of shard \(shard) while it was executed")
+            }
+            sessions.values[place].record(answer, for: stamp.sequence)
+            isChanged = true
         }
-        sessions[sessionKey] = row
         // What hasn't changed was changed last by an earlier entry, in whichever batch that was.
-        if isNew || row != before, plant != .keepsAnswersInMemoryOnly || row.answers.count < 2 {
+        if isChanged, plant != .keepsAnswersInMemoryOnly || sessions[sessionKey]?.answers.count ?? 0 < 2 {
             dirtySessions[sessionKey] = index
         }
         return result
@@ -314,15 +318,17 @@ public struct GroupMachine: StateMachine {
 
     // MARK: - Sessions
 
-    /// The session's row; a new one at first sight, while its end is ahead of log time. A row goes only once
+    /// Where the session's row lies; a new one at first sight, while its end is ahead of log time. A row goes only once
     /// its end has passed, so a session that is missing and not over was never here.
     private mutating func session(
         _ key: SessionKey, _ stamp: SessionStamp, now: Milliseconds, family: FamilyID, at index: LogIndex,
         in context: inout ApplyContext
-    ) throws(EngineError) -> Result<(SessionRow, isNew: Bool), KeyRefusal> {
-        if let found = try row(key, family: family, in: context) {
-            return found.end > now && !found.isClosed
-                ? .success((found, isNew: false)) : .failure(.sessionExpired(logTime: now))
+    ) throws(EngineError) -> Result<(Sessions.Index, isNew: Bool), KeyRefusal> {
+        var place = sessions.index(forKey: key)
+        if place == nil, let stored = try row(key, family: family, in: context) { place = keep(stored, as: key) }
+        if let place {
+            return sessions.values[place].end > now && !sessions.values[place].isClosed
+                ? .success((place, isNew: false)) : .failure(.sessionExpired(logTime: now))
         }
         guard stamp.end > now else { return .failure(.sessionExpired(logTime: now)) }
         guard stamp.end <= now.addingClamped(SessionLimits.lifetimeMax) else {
@@ -355,7 +361,13 @@ public struct GroupMachine: StateMachine {
         try setRow(
             key.shard, family, SessionEndRow.key(entry.end, entry.token), SessionEndRow.value(entry), at: index,
             in: &context)
-        return .success((SessionRow(end: stamp.end), isNew: true))
+        return .success((keep(SessionRow(end: stamp.end), as: key), isNew: true))
+    }
+
+    private mutating func keep(_ row: SessionRow, as key: SessionKey) -> Sessions.Index {
+        sessions[key] = row
+        guard let place = sessions.index(forKey: key) else { invariantFailure("a row that was just kept isn't there") }
+        return place
     }
 
     /// The row of a session as this batch leaves it; `nil`: it has none.

@@ -83,6 +83,31 @@ public struct SessionRow: Sendable, Equatable {
         return nil
     }
 
+    /// What is to become of a write.
+    enum Admission {
+        case answered(SessionAnswer)
+        case forgotten
+        /// So many answers leave no room for another.
+        case full(Int)
+        /// - Parameter hasForgotten: the client has acknowledged answers with it.
+        case admitted(hasForgotten: Bool)
+    }
+
+    /// Only a write that is admitted changes the row.
+    mutating func admit(_ stamp: SessionStamp) -> Admission {
+        if let answer = answer(to: stamp.sequence) { return .answered(answer) }
+        guard stamp.sequence >= lowest else { return .forgotten }
+        let (before, bound) = (lowest, min(stamp.lowestUnanswered, stamp.sequence))
+        if !isShort {
+            var row = self
+            row.forget(below: bound)
+            // The lowest always finds room: its answer is what lets the client acknowledge the others.
+            guard row.hasRoom || stamp.sequence == row.lowest else { return .full(row.answers.count) }
+        }
+        forget(below: bound)
+        return .admitted(hasForgotten: lowest != before)
+    }
+
     package mutating func record(_ answer: SessionAnswer, for sequence: UInt64) {
         var reply = answer
         if answer.isLong {
@@ -94,10 +119,11 @@ public struct SessionRow: Sendable, Equatable {
     }
 
     /// Whether one more answer finds room, however long it is: the row is written anew with each batch that touches it.
-    package var hasRoom: Bool {
-        // Most rows are so short that they needn't be measured.
-        if !hasLongAnswers, answers.count < SessionLimits.answerBytesMax / KeyReply.encodedBytesMax { return true }
-        return encoded.count + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax
+    package var hasRoom: Bool { isShort || encoded.count + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax }
+
+    /// Most rows are so short that they needn't be measured.
+    private var isShort: Bool {
+        !hasLongAnswers && answers.count < SessionLimits.answerBytesMax / KeyReply.encodedBytesMax
     }
 
     package mutating func forget(below lowestUnanswered: UInt64) {

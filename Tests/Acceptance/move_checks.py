@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import signal
 import subprocess
 import time
@@ -58,6 +59,56 @@ def a_stall_of_all_disks_is_waited_out(engine):
             os.remove(stall)
             require((answer := line.answer()) == b":2", f"the client heard {answer}")
             require(line.ask("SLOWLOG", "GET", "1")[1][4] == ("*", b"$INCR", b"$count"), "it isn't among the slow commands")
+
+
+@check(["rocksdb"], alone=NO_ELECTIONS)
+def a_leader_whose_disk_alone_stalls_hands_over(engine):
+    with Cluster(engine, groups=(100,), controllers=1, shards=1) as cluster:
+        slow = preloaded(cluster.path, SLOW_DISK.replace("do usleep(10000); while (stall && access(stall, F_OK) == 0);",
+                                                         "while (stall && access(stall, F_OK) == 0) usleep(1000);"))
+        cluster.up()
+        for node in cluster.group(100):
+            node.kill()
+        for node in cluster.group(100):
+            node.start(slow | {"CHECK_STALL": node.directory + ".stall"})
+        cluster.run("kv", "put", "before", "the stall")
+        leader = cluster.leader(100)
+        with subprocess.Popen([PROGRAM, "kv", "batch", "--endpoints", cluster.endpoints], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE, text=True) as client:
+            def put():
+                began = time.monotonic()
+                print("put key value", file=client.stdin, flush=True)
+                require((answer := client.stdout.readline()) == "OK\n", f"the client says {answer!r}")
+                return time.monotonic() - began
+            for _ in range(20):
+                put()
+            open(leader.directory + ".stall", "w").close()
+            try:
+                print(f"a put took {put() * 1000:.0f} ms")
+                wait_for("its word", lambda: "its disk has finished no write" in leader.log_text())
+            finally:
+                os.remove(leader.directory + ".stall")
+        cluster.wait_replicas_agree(100)
+
+
+@check(["rocksdb", "lmdb"])
+def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"}) as cluster:
+        target = 201 - cluster.query()["shards"][0]
+        member = cluster.group(target)[0]
+        keys = {f"key{number}": random.Random(number).randbytes(50_000).hex() for number in range(100)}
+        cluster.put_many(list(keys.items()))
+        cluster.move(0, target)
+        wait_for("bytes to arrive", lambda: any(row.get("copiedBytes") for row in cluster.status(target)[0]["arriving"]))
+        member.kill()
+        cluster.run("kv", "put", "meanwhile", "written")
+        member.start()
+        cluster.wait_settled()
+        resumed = int(re.search(r"bytes resumed=(\d+)", member.log_text())[1])
+        require(resumed > 0, "it has begun again")
+        require(cluster.contents() == keys | {"meanwhile": "written"}, "contents differ")
+        wait_for("its files to go", lambda: not os.listdir(os.path.join(member.directory, "staging")))
+        print(f"{resumed} bytes were not fetched again")
 
 
 @check(["rocksdb"])

@@ -163,6 +163,47 @@ import Testing
         #expect(one.effects().unknownProposals == [42])
     }
 
+    /// - Parameter othersStand: until then, in milliseconds. They have the write that the leader waits for in any case.
+    /// - Returns: When it has handed over.
+    private func handOver(othersStand: Milliseconds, before: (DriverFixture) throws -> Void = { _ in }) throws
+        -> Milliseconds?
+    {
+        let one = DriverFixture()
+        one.becomeLeader()
+        try before(one)
+        let position = try one.propose([1])
+        _ = try #require(one.effects().write)
+        for time in stride(from: Milliseconds(20), through: 580, by: 20) {
+            let match = time > othersStand ? one.driver.core.lastPosition.index : position.index
+            for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: match)) }
+            one.now += 20
+            one.driver.tick(now: one.now)
+            if one.effects().messages.contains(where: { $0.body == .timeoutNow }) { return time }
+        }
+        #expect(one.driver.core.lastPosition.index == position.index + 1, "one probe for one stall")
+        return nil
+    }
+
+    @Test func aLeaderWhoseDiskStandsAloneHandsOverWithinAQuarterOfASecond() throws {
+        #expect(try (200...240).contains(#require(try handOver(othersStand: 0))))
+    }
+
+    @Test func aStallIsForgottenHoweverQuickTheWritesBehindItAre() throws {
+        let time = try handOver(othersStand: 0) { one in
+            for number in 0..<20 {
+                _ = try one.propose([1])
+                let write = try #require(one.effects().write)
+                one.now += number == 0 ? 500 : 0
+                one.receive(2, term: one.driver.core.term, .heartbeatReply(round: 0))
+                one.complete(write)
+                one.settle()
+            }
+        }
+        #expect(time ?? .max <= 240)
+    }
+
+    @Test func othersWhoseDisksHaveStoodTooAreNoBetter() throws { #expect(try handOver(othersStand: 300) == nil) }
+
     /// Where all disks are full nobody could vote, and somebody has to take the deletes.
     @Test func aFullDiskCostsTheOfficeOnlyIfOthersGetOnWithoutIt() throws {
         let one = DriverFixture()
