@@ -94,6 +94,23 @@ def wait_for(what, probe, seconds=60.0, pause=0.05):
     raise Failure(f"after {seconds:.0f} s still waiting for {what} (last: {str(last)[:200]})")
 
 
+class Steal:
+    """The part of the processors' time that the host of a virtual machine has taken since this was made (proc(5))."""
+
+    def __init__(self):
+        self.began = self.ticks()
+
+    @staticmethod
+    def ticks():
+        with open("/proc/stat") as stat:
+            fields = [int(field) for field in stat.readline().split()[1:9]]
+        return fields[7], sum(fields)
+
+    def __str__(self):
+        stolen, passed = (now - then for now, then in zip(self.ticks(), self.began))
+        return f"{100 * stolen / max(1, passed):.0f} %"
+
+
 def ports_below_the_systems():
     """Below the range from which the system takes ports for outgoing connections: a node that is killed must find its
     port free when it comes back."""

@@ -273,7 +273,7 @@ import Testing
                 one.driver.tick(now: one.now)
             }
         }
-        for _ in 0..<8 {
+        for _ in 0..<12 {
             _ = try one.propose([1])
             let write = try #require(one.effects().write)
             pass(200)
