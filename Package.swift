@@ -218,7 +218,7 @@ var targets: [Target] = [
     // What a put costs a replica, for scripts/accept, which counts, and for profilers.
     .executableTarget(
         name: "write-cost", dependencies: ["EngineBench", "Engines", "Keyspace", "RaftLog", "Sharding"],
-        path: "Tests/WriteCost", swiftSettings: settings),
+        path: "Benchmarks/WriteCost", swiftSettings: settings),
 
     // How to embed Raft: knows nothing of keys or shards.
     .executableTarget(

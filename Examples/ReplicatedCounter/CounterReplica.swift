@@ -11,6 +11,7 @@ final class CounterReplica {
     private let disk: Disk
     private let network: LocalNetwork
     private var open: Open?
+    private var loop: NodeLoop?
     private(set) var host: ReplicaHost<CounterMachine>?
 
     /// The disk, and where the group's rows lie on it. One `FamilyTable` for each open engine: it hands out the
@@ -52,16 +53,17 @@ final class CounterReplica {
         try open.disk.engine.write(batch, durability: .synced)
     }
 
-    /// Starts the host's threads and connects it.
+    /// Starts the threads and the host, and connects it.
     func start() throws(EngineError) {
         guard let open else { throw .closed }
         var configuration = ReplicaHost<CounterMachine>.Configuration(staging: open.disk.staging)
         // Keep little of the log, so that a replica that was away for long needs a snapshot.
         configuration.driver.retainedEntries = 100
+        let loop = try NodeLoop(engine: open.disk.engine, families: open.families)
+        self.loop = loop
         let host = try ReplicaHost(
-            configuration: configuration, engine: open.disk.engine, families: open.families, layout: open.layout,
-            machine: CounterMachine(), id: id, incarnation: open.disk.incarnation,
-            seed: .random(in: .min ... .max), transport: network
+            configuration: configuration, loop: loop, layout: open.layout, machine: CounterMachine(), id: id,
+            incarnation: open.disk.incarnation, seed: .random(in: .min ... .max), transport: network
         ) { [id] event in
             // After a failed write nothing that the replica says can be trusted: it has stopped, and so do we.
             if case .failed(let error) = event {
@@ -76,8 +78,8 @@ final class CounterReplica {
     /// Ends the replica without a word to the others; requests that wait hear `unknown`.
     func stop() throws(EngineError) {
         network.disconnect(id)
-        host?.stop()
-        host = nil
+        loop?.stop()
+        (loop, host) = (nil, nil)
         if let open { try disk.unmount(open.disk) }
         open = nil
     }

@@ -54,6 +54,13 @@ public struct WriteBatch: Sendable {
         add(.put, family, key, value)
     }
 
+    /// A put whose value has two parts, which needn't be joined first.
+    package mutating func put(_ family: FamilyID, key: UnsafeRawBufferPointer, head: [UInt8], tail: [UInt8]) {
+        add(.put, family, key, head)
+        add(tail)
+        operations[operations.count - 1].valueCount += tail.count
+    }
+
     @inlinable
     public mutating func delete(_ family: FamilyID, key: some Collection<UInt8>) {
         add(.delete, family, key, EmptyCollection())

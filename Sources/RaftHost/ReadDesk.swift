@@ -7,11 +7,19 @@ public struct ClientRead: Sendable {
     /// What a view of memory throws for a row that it lacks, and for any cursor.
     public static let notInMemory = EngineError.busy("not in memory")
 
-    let answer: @Sendable (ReadResult) -> Bool
+    private let place: Int
+    private let answerAt: @Sendable (_ place: Int, ReadResult) -> Bool
 
     /// - Parameter answer: returns false, and has answered nothing, if its view has thrown `notInMemory`. Then, and only then, it is
     ///   called once more.
-    public init(_ answer: @escaping @Sendable (ReadResult) -> Bool) { self.answer = answer }
+    public init(_ answer: @escaping @Sendable (ReadResult) -> Bool) { self.init(at: 0) { answer($1) } }
+
+    /// One of several that share a closure, which is told whose turn it is.
+    public init(at place: Int, _ answer: @escaping @Sendable (_ place: Int, ReadResult) -> Bool) {
+        (self.place, answerAt) = (place, answer)
+    }
+
+    func answer(_ result: ReadResult) -> Bool { answerAt(place, result) }
 
     /// It won't be read.
     public func refuse() { _ = answer(.busy) }
@@ -25,15 +33,18 @@ final class ReadDesk: Sendable {
     /// Readers wait while the cache goes through a batch. For a longer one it is emptied instead.
     private static let operationsMax = 32_768
 
+    private typealias Reads = (reads: ArraySlice<ClientRead>, isOfClients: Bool)
+
     private let engine: any StorageEngine
     private let log: FamilyID
     private let cache: Mutex<RowCache>
-    private let waiting = Mailbox<(reads: ArraySlice<ClientRead>, isOfClients: Bool)>()
+    private let waiting: Backlog<Reads>
     /// Batches of clients that the thread has yet to answer. Who overtook them might show an older value behind a newer one.
     private let unanswered = Atomic<Int>(0)
 
-    init(_ engine: any StorageEngine, _ layout: GroupLayout, cacheBytes: Int, seed: UInt64) {
-        self.engine = engine
+    init(in loop: NodeLoop, _ layout: GroupLayout, cacheBytes: Int, seed: UInt64) {
+        engine = loop.engine
+        waiting = Backlog(on: loop.reader)
         log = layout.log
         cache = Mutex(RowCache(bytesMax: cacheBytes, seed: seed))
     }
@@ -77,26 +88,25 @@ final class ReadDesk: Sendable {
         if !waiting.post(([read], false)) { done(.busy) }
     }
 
+    func open() { waiting.open { [self] in read($0) } }
+
     func close() { waiting.close() }
 
-    /// The thread: one snapshot for all that has queued.
-    func run() {
-        var batch: [(reads: ArraySlice<ClientRead>, isOfClients: Bool)] = []
-        while waiting.take(into: &batch) {
-            let written = cache.withLock { $0.written }
-            var (plain, cached) = (ReadResult.busy, ReadResult.busy)
-            do throws(EngineError) {
-                let snapshot = try engine.snapshot()
-                (plain, cached) = (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
-            } catch {
-                (plain, cached) = (.failed(error), .failed(error))
-            }
-            for (reads, isOfClients) in batch {
-                for read in reads { _ = read.answer(isOfClients ? cached : plain) }
-                if isOfClients { unanswered.subtract(1, ordering: .releasing) }
-            }
-            if case .ready(let snapshot) = plain { snapshot.close() }
+    /// On the reader's thread: one snapshot for all that has queued.
+    private func read(_ batch: [Reads]) {
+        let written = cache.withLock { $0.written }
+        var (plain, cached) = (ReadResult.busy, ReadResult.busy)
+        do throws(EngineError) {
+            let snapshot = try engine.snapshot()
+            (plain, cached) = (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
+        } catch {
+            (plain, cached) = (.failed(error), .failed(error))
         }
+        for (reads, isOfClients) in batch {
+            for read in reads { _ = read.answer(isOfClients ? cached : plain) }
+            if isOfClients { unanswered.subtract(1, ordering: .releasing) }
+        }
+        if case .ready(let snapshot) = plain { snapshot.close() }
     }
 
     /// The cache before a snapshot, or alone. Of one thread, as any snapshot.

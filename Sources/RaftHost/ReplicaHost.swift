@@ -19,7 +19,7 @@ public struct ExportedSnapshot: Sendable {
     public var manifests: [FamilyManifest]
 }
 
-/// What happens in a replica, for logs and metrics. Called from the host's threads, in order.
+/// What happens in a replica, for logs and metrics. Called from the loop's threads, in order.
 public enum ReplicaEvent: Sendable {
     case roleChanged(RaftCore.Role, term: Term, leader: ReplicaID?)
     /// It led, and has given its office up. `roleChanged` follows.
@@ -98,7 +98,7 @@ public struct ReplicaStatus: Sendable {
 /// Whoever brings an input takes it to the driver, unless somebody is at it already, who then does it (`TurnQueue`): nothing
 /// waits for a thread to wake. The driver never touches the disk, so nothing that a disk does can hold back a heartbeat. The
 /// writer drains its queue whole: one batch and one fsync for everything that has queued. Reads that may
-/// touch the disk run on a thread of their own (`ReadDesk`).
+/// touch the disk run on a thread of their own (`ReadDesk`). The threads are those of a `NodeLoop`.
 public final class ReplicaHost<Machine: StateMachine>: Sendable {
     public struct Configuration: Sendable {
         public var driver = ReplicaDriver.Configuration()
@@ -108,8 +108,6 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         public var urgentRequestsMax = 1_024
         /// Where snapshots are put together.
         public var staging: StagingArea
-        /// Families made ahead of need, to begin with (`FamilyTable.stock`). On RocksDB each costs the processor 4 ms.
-        public var spareFamilies = 4
         /// Bytes of rows that a leader keeps for its clients' reads.
         public var rowCacheBytes = 40 << 20
         /// Runs what is done for clients (`submit`), a batch in each job, one job after the other. An event loop that has their
@@ -119,16 +117,8 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         public init(staging: StagingArea) { self.staging = staging }
     }
 
-    enum Chore: Sendable {
-        case readEntries(peer: ReplicaID, from: LogIndex, through: LogIndex)
-        case drop([FamilyID])
-        case reclaim
-        case stock
-    }
-
     let configuration: Configuration
-    let engine: any StorageEngine
-    let families: FamilyTable
+    let loop: NodeLoop
     /// Held from a look at what is staged to the write that follows from it.
     let writing = Mutex(())
     public let layout: GroupLayout
@@ -137,17 +127,21 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
 
     let inbox = TurnQueue<ReplicaInput>()
     let driving: Mutex<Driving>
-    let writes = Mailbox<WriteRequest>()
-    /// Parts of batches that were too large for one write.
-    let writtenOut = Atomic<UInt64>(0)
-    /// The writer tries again and again for want of room.
-    let isOutOfRoom = Atomic<Bool>(false)
+    /// `Driving.nextTick`, for the loop's timer, which waits for no driver.
+    let tickIsDue: Atomic<Milliseconds>
+    let writes: Backlog<WriteRequest>
+    let writer: Mutex<Writer>
     let reading: ReadDesk
-    let chores = Mailbox<Chore>()
-    let tidings = Mailbox<@Sendable () -> Void>()
+    let tidings: Backlog<Lane.Job>
+    let logReads: Backlog<NeededEntries>
+    /// What was wrong with the log when it was last read for a follower who is still behind.
+    let unreadable = Mutex<EngineError?>(nil)
+    /// This replica's batches among `loop.written`: of those its driver hears anyway.
+    let batchesWritten = Atomic<UInt64>(0)
+    /// Held by whoever stops it, so that a second one waits.
+    private let isStopped = Mutex(false)
     let waiters = Mutex<WaiterTable>(WaiterTable())
     let published: Mutex<ReplicaStatus>
-    let threads = Mutex<[HostThread]>([])
     /// The last snapshot that was made for each member.
     let exported = Mutex(Exported())
 
@@ -160,45 +154,54 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     private let damageNoticedAt = Mutex<Milliseconds?>(nil)
     private static var damageRest: Milliseconds { 10_000 }
 
-    /// Opens the group and starts its threads. The engine's other users keep to reading. `families` has been swept
-    /// (`FamilyTable.sweepUnmapped`).
+    var engine: any StorageEngine { loop.engine }
+    var families: FamilyTable { loop.families }
+    var chores: Chores { loop.chores }
+
+    /// Opens the group in the loop's directory, and runs it there until either is stopped.
+    ///
+    /// - Throws: what the engine says of the group's rows; `unsupported` if the group runs there already; `closed` if the loop has stopped.
     public init(
-        configuration: Configuration, engine: any StorageEngine, families: FamilyTable, layout: GroupLayout,
-        machine: Machine, id: ReplicaID, incarnation: Incarnation, seed: UInt64, transport: any ReplicaTransport,
+        configuration: Configuration, loop: NodeLoop, layout: GroupLayout, machine: Machine, id: ReplicaID,
+        incarnation: Incarnation, seed: UInt64, transport: any ReplicaTransport,
         observe: @escaping @Sendable (ReplicaEvent) -> Void
     ) throws(EngineError) {
         self.configuration = configuration
-        self.engine = engine
-        self.families = families
+        self.loop = loop
         self.layout = layout
         self.transport = transport
         self.observe = observe
-        reading = ReadDesk(engine, layout, cacheBytes: configuration.rowCacheBytes, seed: seed)
-        let snapshot = try engine.snapshot()
-        let opened = try GroupStorage.open(layout, machine: machine, in: snapshot)
-        snapshot.close()
+        (writes, tidings) = (Backlog(on: loop.writer), Backlog(on: loop.herald))
+        reading = ReadDesk(in: loop, layout, cacheBytes: configuration.rowCacheBytes, seed: seed)
+        logReads = Backlog(on: loop.chores.lane)
+        let opened: (storage: GroupStorage<Machine>, state: RestoredState)
+        try loop.claim(layout.gid)
+        do throws(EngineError) {
+            let snapshot = try loop.engine.snapshot()
+            defer { snapshot.close() }
+            opened = try GroupStorage.open(layout, machine: machine, in: snapshot)
+        } catch {
+            loop.release(layout.gid)
+            throw error
+        }
         let driver = ReplicaDriver(
             id: id, incarnation: incarnation, configuration: configuration.driver, state: opened.state, seed: seed,
             now: HostClock.monotonic())
         let now = HostClock.monotonic()
         let tickInterval = max(1, configuration.driver.core.heartbeatInterval / 5)
         driving = Mutex(Driving(driver, tickInterval: tickInterval, now: now))
+        tickIsDue = Atomic(now + tickInterval)
+        writer = Mutex(Writer(storage: opened.storage))
         published = Mutex(ReplicaStatus(id: id))
         publish(driver, condition: nil, sent: 0)
-        let storage = opened.storage
-        do throws(EngineError) {
-            try threads.withLock { threads throws(EngineError) in
-                threads.append(try HostThread(name: "raft") { [self] in keepTime() })
-                threads.append(try HostThread(name: "writer") { [self] in runWriter(storage) })
-                threads.append(try HostThread(name: "reader") { [self] in reading.run() })
-                threads.append(try HostThread(name: "chores") { [self] in runChores() })
-                threads.append(try HostThread(name: "herald") { [self] in runHerald() })
-            }
-        } catch {
+        writes.open { [self] in write($0) }
+        reading.open()
+        tidings.open { for news in $0 { news() } }
+        logReads.open { [self] all in for needed in all { readEntries(needed) } }
+        guard loop.add(self) else {
             stop()
-            throw error
+            throw .closed
         }
-        chores.post([.stock, .reclaim])
     }
 
     /// A clock that is set by the network moves by less; in milliseconds.
@@ -214,7 +217,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         _ payload: [UInt8], isUrgent: Bool = false,
         _ done: @escaping @Sendable (ProposalResult<Machine.Reply>) -> Void
     ) {
-        let waiter = Waiter.proposal(Proposals([Proposal(payload, done)]), place: 0, isEarly: false)
+        let waiter = Waiter.proposal(Proposals { done($1) }, place: 0, isEarly: false)
         guard let token = register(waiter, isUrgent: isUrgent) else { return done(.busy) }
         post(.propose(payload, token: token, isUrgent: isUrgent))
     }
@@ -229,29 +232,29 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     /// this replica has written what they do: only a linearizable read shows it for certain. Who is answered then must not ask for
     /// anything that is staged here: the writer waits for the answer's end. The reads are answered in their order, one behind the
     /// other.
-    public func submit(proposals: [Proposal<Machine.Reply>], reads: [ClientRead]) {
-        var inputs: [ReplicaInput] = []
-        inputs.reserveCapacity(proposals.count + 1)
-        let isFull = waiters.withLock { table -> Bool in
-            guard !table.isStopped,
-                table.count + proposals.count + reads.count <= configuration.pendingRequestsMax
-            else { return true }
-            if !proposals.isEmpty {
-                let together = Proposals(proposals)
-                for place in 0..<proposals.count {
-                    let token = table.add(.proposal(together, place: place, isEarly: true))
-                    inputs.append(.propose(proposals[place].payload, token: token, isUrgent: false))
-                }
-            }
-            if !reads.isEmpty { inputs.append(.read(token: table.add(.reads(reads)), isUrgent: false)) }
-            return false
+    ///
+    /// - Parameter done: called once for each command, with its place among them, and as that of `propose`.
+    public func submit(
+        _ commands: [[UInt8]], reads: [ClientRead],
+        _ done: @escaping @Sendable (_ place: Int, ProposalResult<Machine.Reply>) -> Void
+    ) {
+        let together: any AnyProposals = Proposals(done)
+        let inputs = waiters.withLock { table -> [ReplicaInput]? in
+            guard !table.isStopped, table.count + commands.count + reads.count <= configuration.pendingRequestsMax
+            else { return nil }
+            return table.add(commands, of: together, reads: reads)
         }
-        if isFull {
-            for proposal in proposals { proposal.done(.busy) }
+        guard let inputs else {
+            for place in commands.indices { together.fail(place, .busy) }
             for read in reads { read.refuse() }
-        } else if inbox.leave(inputs) {
-            configuration.clientLoop { [self] in post([]) }
+            return
         }
+        if inbox.leave(inputs) { configuration.clientLoop { [self] in post([]) } }
+    }
+
+    /// The same for proposals that have nothing in common but their moment.
+    public func submit(proposals: [Proposal<Machine.Reply>], reads: [ClientRead]) {
+        submit(proposals.map { $0.payload }, reads: reads) { proposals[$0].done($1) }
     }
 
     public func change(_ change: MembershipChange) async -> Result<LogPosition, RaftCore.ChangeRefusal> {
@@ -287,7 +290,11 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     /// The connection with another replica has broken: if it leads, an election needn't wait for a timeout.
     public func lostTouch(with peer: ReplicaID) { post(.lostTouch(peer)) }
 
-    public var status: ReplicaStatus { published.withLock { $0 } }
+    public var status: ReplicaStatus {
+        var status = published.withLock { $0 }
+        status.condition = status.condition ?? unreadable.withLock { $0 } ?? chores.complaint
+        return status
+    }
 
     /// Proposals that have no answer yet.
     public var pendingProposals: Int {
@@ -304,16 +311,21 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         }
     }
 
-    /// Stops the threads; whoever still waits hears "unknown" or "busy". Call once; blocks until all is quiet.
+    /// Takes the replica out of its loop, whose other groups go on; whoever still waits hears "unknown" or "busy". Blocks until it
+    /// writes no more, and so is not for an observer to call.
     public func stop() {
-        dismissWaiters()
-        inbox.close()
-        writes.close()
-        reading.close()
-        chores.close()
-        tidings.close()
-        for thread in threads.withLock({ $0 }) { thread.join() }
-        inbox.rest()
+        isStopped.withLock { isStopped in
+            guard !isStopped else { return }
+            isStopped = true
+            dismissWaiters()
+            inbox.close()
+            inbox.rest()
+            writes.close()
+            reading.close()
+            logReads.close()
+            tidings.close()
+            loop.release(layout.gid)
+        }
     }
 
     /// Answers whoever waits, and from now on whoever comes: nothing will be decided here any more.

@@ -2,29 +2,20 @@
 ///
 /// Who posts while nobody has the turn gets it, and takes what has queued, round after round, until nothing is left. Everybody
 /// else only posts. So an input costs no change of threads, and the more there is to do, the more goes into one round. Who has
-/// been at it for long enough passes the turn to the owner's own thread, which waits for that, and keeps the time.
+/// been at it for long enough has another thread go on in its place.
 final class TurnQueue<Element: Sendable>: @unchecked Sendable {
     enum Posted {
         case closed
         /// Whoever has the turn takes it.
         case queued
-        /// The caller has the turn: it calls `next` until that says no, or `pass` says yes.
+        /// The caller has the turn: it calls `next` until that says no or `endIfEmpty` yes, or has another do that.
         case turn
-    }
-
-    enum Call {
-        case turn
-        case time
-        case roused
-        case closed
     }
 
     private let monitor = Monitor()
     private var elements: [Element] = []
     /// Whenever there are elements, somebody has the turn or will ask for it.
     private var isTaken = false
-    private var isPassed = false
-    private var isRoused = false
     private var isClosed = false
 
     func post(_ element: Element) -> Posted {
@@ -52,14 +43,6 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
         }
     }
 
-    /// The owner's thread waits for too late a time: it is to look again.
-    func rouse() {
-        monitor.withLock {
-            isRoused = true
-            monitor.wakeAll()
-        }
-    }
-
     private func take() -> Posted {
         guard !isTaken else { return .queued }
         isTaken = true
@@ -70,55 +53,27 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
     func next(into buffer: inout [Element]) -> Bool {
         buffer.removeAll(keepingCapacity: true)
         return monitor.withLock {
-            guard !elements.isEmpty else {
-                isTaken = false
-                if isClosed { monitor.wakeAll() }
-                return false
-            }
             swap(&buffer, &elements)
-            return true
+            if buffer.isEmpty { end() }
+            return isTaken
         }
     }
 
-    /// The owner's thread goes on, if there is something to do. False: it is gone, and the caller goes on.
-    func pass() -> Bool {
+    /// True: nothing has queued, and the turn is over.
+    func endIfEmpty() -> Bool {
         monitor.withLock {
-            if isClosed { return false }
-            if elements.isEmpty {
-                isTaken = false
-            } else {
-                isPassed = true
-                monitor.wakeAll()
-            }
-            return true
+            if elements.isEmpty { end() }
+            return !isTaken
         }
     }
 
-    /// The owner's thread waits here for its turn, until a time in monotonic milliseconds.
-    func wait(until deadline: UInt64) -> Call {
-        monitor.withLock {
-            while true {
-                if isPassed {
-                    isPassed = false
-                    return .turn
-                }
-                if isClosed { return .closed }
-                if isRoused {
-                    isRoused = false
-                    return .roused
-                }
-                if !monitor.wait(until: deadline), !isPassed, !isClosed { return .time }
-            }
-        }
+    private func end() {
+        isTaken = false
+        if isClosed { monitor.wakeAll() }
     }
 
     /// Nothing is taken any more. What has queued is still taken by whoever has the turn.
-    func close() {
-        monitor.withLock {
-            isClosed = true
-            monitor.wakeAll()
-        }
-    }
+    func close() { monitor.withLock { isClosed = true } }
 
     /// After `close`, and without the turn: returns once nobody has it.
     func rest() {

@@ -23,17 +23,17 @@ protocol AnyProposals: AnyObject, Sendable {
     func fail(_ place: Int, _ reason: Dismissal)
 }
 
-/// Proposals that came together.
+/// Who waits for proposals that came together.
 final class Proposals<Reply: Sendable>: AnyProposals {
-    let all: [Proposal<Reply>]
+    let done: @Sendable (_ place: Int, ProposalResult<Reply>) -> Void
 
-    init(_ all: [Proposal<Reply>]) { self.all = all }
+    init(_ done: @escaping @Sendable (_ place: Int, ProposalResult<Reply>) -> Void) { self.done = done }
 
     func fail(_ place: Int, _ reason: Dismissal) {
         switch reason {
-        case .notLeader(let hint): all[place].done(.notLeader(hint: hint))
-        case .busy: all[place].done(.busy)
-        case .unknown: all[place].done(.unknown)
+        case .notLeader(let hint): done(place, .notLeader(hint: hint))
+        case .busy: done(place, .busy)
+        case .unknown: done(place, .unknown)
         }
     }
 }
@@ -76,6 +76,18 @@ struct WaiterTable {
         waiting[token] = waiter
         count += waiter.count
         return token
+    }
+
+    /// What clients have brought together, as inputs of the driver.
+    mutating func add(_ commands: [[UInt8]], of together: any AnyProposals, reads: [ClientRead]) -> [ReplicaInput] {
+        var inputs: [ReplicaInput] = []
+        inputs.reserveCapacity(commands.count + 1)
+        for (place, command) in commands.enumerated() {
+            inputs.append(
+                .propose(command, token: add(.proposal(together, place: place, isEarly: true)), isUrgent: false))
+        }
+        if !reads.isEmpty { inputs.append(.read(token: add(.reads(reads)), isUrgent: false)) }
+        return inputs
     }
 
     mutating func take(_ token: UInt64) -> Waiter? {

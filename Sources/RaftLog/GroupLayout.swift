@@ -42,20 +42,19 @@ public struct GroupLayout: Sendable, Equatable {
     /// lands in another's place is found out.
     package func logValue(_ entry: Entry) -> [UInt8] {
         var writer = ByteWriter()
-        writeLogValue(entry, over: &writer)
-        return writer.bytes
+        writeHead(of: entry, over: &writer)
+        return writer.bytes + entry.payload
     }
 
-    /// The same, in the room of the one before.
-    func writeLogValue(_ entry: Entry, over writer: inout ByteWriter) {
+    /// What that row has before the payload, in the room of the one before.
+    func writeHead(of entry: Entry, over writer: inout ByteWriter) {
         writer.bytes.removeAll(keepingCapacity: true)
-        writer.bytes.reserveCapacity(entry.payload.count + 32)
+        writer.bytes.reserveCapacity(32)
         writer.fixed32(0)
         writer.varint(entry.term)
         writer.byte(entry.kind.rawValue)
         writer.varint(entry.stamp)
-        writer.bytes.append(contentsOf: entry.payload)
-        let crc = checksum(entry.index, writer.bytes.dropFirst(4))
+        let crc = crc32c(entry.payload, continuing: checksum(entry.index, writer.bytes.dropFirst(4)))
         writer.bytes.withUnsafeMutableBytes { $0.storeBytes(of: crc.littleEndian, as: UInt32.self) }
     }
 

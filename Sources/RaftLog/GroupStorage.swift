@@ -83,11 +83,13 @@ public struct GroupStorage<Machine: StateMachine>: Sendable {
         if request.truncatesLog {
             batch.deleteRangeLoggedUnseen(layout.log, from: GroupLayout.logKey(first.index), to: nil)
         }
-        var row = ByteWriter()
+        var head = ByteWriter()
         for entry in request.entries {
-            layout.writeLogValue(entry, over: &row)
+            layout.writeHead(of: entry, over: &head)
             // `GroupLayout.logKey`, without an array.
-            withUnsafeBytes(of: entry.index.bigEndian) { batch.putLoggedUnseen(layout.log, $0, row.bytes) }
+            withUnsafeBytes(of: entry.index.bigEndian) {
+                batch.putLoggedUnseen(layout.log, $0, head.bytes, entry.payload)
+            }
         }
     }
 

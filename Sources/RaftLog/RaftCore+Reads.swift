@@ -14,7 +14,8 @@ extension RaftCore {
         return true
     }
 
-    /// Opens one round for all reads that have queued.
+    /// Opens one round for all reads that have queued. A lease would come in here, and confirm them without one: the driver hears
+    /// only that a read is confirmed, and at which index.
     mutating func startReadRound() {
         // Before its first entry is committed a leader doesn't know the newest commit index (etcd #7331).
         guard hasCommittedInTerm || configuration.plant == .readsBeforeOpening,

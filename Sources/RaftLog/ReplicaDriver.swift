@@ -89,16 +89,7 @@ public struct ReplicaDriver: Sendable {
     /// Promises of entries of which a part is in no write request yet, and how often the log had been cut then.
     private var heldBack: [Message] = []
     private var heldBackCuts: UInt64 = 0
-    /// When the disk last finished something.
-    private var completedAt: Milliseconds = 0
-    /// When the write that is under way last got on, as far as the engine tells.
-    private var movedAt: Milliseconds = 0
-    /// From this tick on a majority has had entries that this leader's disk lacks.
-    private var outrunSince: Milliseconds?
-    /// Of a leader, while its disk stands.
-    private var probe: DiskProbe?
-    /// How long writes that promises depend on have taken lately.
-    private var usualWrite: Milliseconds = 0
+    private var disk: DiskWatch
     private var discardedFamilies: [FamilyID] = []
     /// Where each follower's snapshot is, and the bytes applied when it was made.
     private var sendingSnapshots: [ReplicaID: (index: LogIndex, bytes: Int)] = [:]
@@ -125,6 +116,7 @@ public struct ReplicaDriver: Sendable {
             id: id, configuration: configuration.core, hardState: state.hardState, base: state.base,
             stored: state.stored, unapplied: state.unapplied, applied: state.applied.index,
             membership: state.membership, seed: seed, now: now, incarnation: incarnation)
+        disk = DiskWatch(electionTimeout: configuration.core.electionTimeout)
         nextToApply = state.applied.index + 1
         visible = state.applied.index
         lastIssuedEntry = core.lastPosition.index
@@ -136,67 +128,31 @@ public struct ReplicaDriver: Sendable {
 
     /// Time passes. Call it at least once per heartbeat interval.
     public mutating func tick(now: Milliseconds) {
-        core.isDiskStanding = hasDiskStood(for: configuration.core.electionTimeout, now)
+        let stood = diskHasStood(now)
+        core.isDiskStanding = stood > configuration.core.electionTimeout
         core.tick(now: now)
         owesApplying = true
-        outrunSince = core.isLeader && core.commit > core.durable ? outrunSince ?? now : nil
-        let standsAlone = probeDisk(now)
-        if core.isLeader, configuration.core.plant != .noStallStepDown, standsAlone || isDiskInTheWay(now) {
+        if disk.costsOffice(&core, stood: stood, now: now), configuration.core.plant != .noStallStepDown {
             core.stepDown(because: .diskStands)
         }
         if core.isBlocked { core.stepDown(because: .isBlocked) }
         if core.isLeader, let promotion = core.duePromotion() { _ = core.propose(promotion) }
     }
 
-    /// A leader that can't write must not go on being believed (etcd #15247). One whose disk finishes request after request, each
-    /// of them bounded, is not stalled, however long its queue. Where nobody else could lead, it goes on.
-    ///
-    /// As long as the others commit nothing without it, their disks may stand as its own does: an election would wait for them,
-    /// and leave every write that is under way without an answer. When such disks go on, one of them is the last by a moment.
-    private func isDiskInTheWay(_ now: Milliseconds) -> Bool {
-        guard hasDiskStood(for: patienceWithDisk, now), core.membership.voters.count > 1 else { return false }
-        if let outrunSince, now >= outrunSince + configuration.core.electionTimeout / 3 { return true }
-        return !isDiskFull && hasDiskStood(for: 3 * configuration.core.electionTimeout, now)
-    }
-
-    /// Whether this leader's disk has stood for a third of an election timeout, or for eight of its usual writes, while the others'
-    /// are well.
-    private mutating func probeDisk(_ now: Milliseconds) -> Bool {
-        let patience = max(configuration.core.electionTimeout / 3, 8 * usualWrite)
-        // Two voters commit nothing without each other.
-        guard core.isLeader, !isDiskFull, core.membership.voters.count > 2, hasDiskStood(for: patience / 2, now) else {
-            probe = nil
-            return false
-        }
-        probe = probe ?? core.proposeNothing().map { DiskProbe(index: $0.index, sentAt: now) }
-        return probe?.showsOthersWell(commit: core.commit, patience: patience, now: now) ?? false
-    }
-
     /// The disk has no room, and is tried again and again. That costs an office only if others get on without it: where all disks
     /// are full nobody could vote, and whoever leads takes the first delete that there is room for.
-    public var isDiskFull = false
+    public var isDiskFull: Bool {
+        get { disk.isFull }
+        set { disk.isFull = newValue }
+    }
 
     /// The write that is under way has got on: it is long, and the disk doesn't stand still.
-    public mutating func diskMoved(now: Milliseconds) { movedAt = max(movedAt, now) }
+    public mutating func diskMoved(now: Milliseconds) { disk.moved(now: now) }
 
-    /// Whether a write that promises depend on has waited for so long, and the disk has finished nothing.
-    private func hasDiskStood(for time: Milliseconds, _ now: Milliseconds) -> Bool {
+    /// For how long a write that promises depend on has waited, and the disk has finished nothing.
+    private func diskHasStood(_ now: Milliseconds) -> Milliseconds {
         // Reads wait for what was committed to be written, and nothing else may come that would show it.
-        guard let oldest = pending.first(where: { $0.needsSync || !waitingReads.isEmpty }) else { return false }
-        return now > max(oldest.issuedAt, completedAt, movedAt) + time
-    }
-
-    /// How long a leader's disk may finish nothing: an election timeout, and up to three where writes take long. Who is busy doesn't
-    /// stand still, and others who write to the same disk would do no better.
-    private var patienceWithDisk: Milliseconds {
-        let timeout = configuration.core.electionTimeout
-        return min(max(timeout, 8 * usualWrite), 3 * timeout)
-    }
-
-    private mutating func noteWrite(issuedAt: Milliseconds) {
-        let time = core.now - min(core.now, max(issuedAt, completedAt))
-        // What was written together with the one before says nothing; a write of less than a millisecond does.
-        if time > 0 || issuedAt >= core.now { usualWrite = (3 * usualWrite + time) / 4 }
+        disk.standing(since: pending.first { $0.needsSync || !waitingReads.isEmpty }?.issuedAt, now: now)
     }
 
     /// What the machine's wall clock shows, in Unix milliseconds. Call it at least as often as `tick`.
@@ -268,8 +224,7 @@ public struct ReplicaDriver: Sendable {
             pending.first?.serial == completion.serial,
             "write \(completion.serial) completed out of order, expected \(String(describing: pending.first?.serial))")
         var write = pending.removeFirst()
-        if write.needsSync { noteWrite(issuedAt: write.issuedAt) }
-        completedAt = core.now
+        disk.completed(issuedAt: write.issuedAt, wasSynced: write.needsSync, now: core.now)
         if let last = write.lastEntry {
             var cut = cuts.filter { $0.serial > write.serial }.map(\.index).min()
             if configuration.core.plant == .staleCompletionVouches { cut = nil }
@@ -566,7 +521,7 @@ public struct ReplicaDriver: Sendable {
         // What can't be applied can't be read, and nobody should wait for it. Nor for a disk, if another one leads, or if there is
         // no room on it.
         if core.isBlocked || output.leadershipLost
-            || isDiskFull && hasDiskStood(for: configuration.core.electionTimeout, core.now)
+            || isDiskFull && diskHasStood(core.now) > configuration.core.electionTimeout
         {
             effects.failedReads += waitingReads.map(\.token)
             waitingReads = []

@@ -89,8 +89,8 @@ public struct StorageBatch {
     }
 
     /// An entry of the log, which nothing in this batch reads back.
-    mutating func putLoggedUnseen(_ family: FamilyID, _ key: UnsafeRawBufferPointer, _ value: [UInt8]) {
-        logged { $0.put(family, key: key, value: value) }
+    mutating func putLoggedUnseen(_ family: FamilyID, _ key: UnsafeRawBufferPointer, _ head: [UInt8], _ tail: [UInt8]) {
+        logged { $0.put(family, key: key, head: head, tail: tail) }
     }
 
     mutating func deleteRangeLoggedUnseen(_ family: FamilyID, from lower: [UInt8], to upper: [UInt8]?) {

@@ -204,10 +204,12 @@ public enum ShardRows {
 
     /// `[kind] + rest`, with one allocation.
     static func key(_ kind: UInt8, _ rest: [UInt8]) -> [UInt8] {
-        Array(unsafeUninitializedCapacity: rest.count + 1) { key, count in
-            key[0] = kind
-            count = key[1...].initialize(fromContentsOf: rest)
-        }
+        // `Array(unsafeUninitializedCapacity:)` would look its type up at run time.
+        var key: [UInt8] = []
+        key.reserveCapacity(rest.count + 1)
+        key.append(kind)
+        key += rest
+        return key
     }
 
     /// A record is a byte of flags, its end if it has one and its version if it has one (8 bytes each, big-endian), and the

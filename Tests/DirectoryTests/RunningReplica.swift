@@ -9,6 +9,7 @@ import Synchronization
 final class RunningReplica<Machine: StateMachine>: Sendable {
     let directory: NodeDirectory
     let engine: any StorageEngine
+    private let loop: NodeLoop
     let host: ReplicaHost<Machine>
     let record: BootstrapRecord?
 
@@ -27,8 +28,9 @@ final class RunningReplica<Machine: StateMachine>: Sendable {
         view.close()
         let incarnation = try unwrapped(Incarnation(hex: directory.identity.incarnation))
         let id = ReplicaID(identity.nodeId)
+        loop = try NodeLoop(engine: engine, families: families)
         host = try ReplicaHost(
-            configuration: .init(staging: directory.staging), engine: engine, families: families,
+            configuration: .init(staging: directory.staging), loop: loop,
             layout: layout, machine: machine, id: id, incarnation: incarnation, seed: identity.nodeId + 1,
             transport: transport
         ) { _ in }
@@ -59,7 +61,7 @@ final class RunningReplica<Machine: StateMachine>: Sendable {
     }
 
     func stop() {
-        host.stop()
+        loop.stop()
         try? engine.close()
     }
 }

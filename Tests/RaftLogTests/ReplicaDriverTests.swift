@@ -202,6 +202,26 @@ import Testing
         #expect(time ?? .max <= 240)
     }
 
+    /// No tick comes between the two stalls.
+    @Test func howTheOthersWereDuringOneStallSaysNothingOfTheNext() throws {
+        let one = DriverFixture()
+        one.becomeLeader()
+        _ = try one.propose([1])
+        let first = try #require(one.effects().write)
+        for _ in 0..<7 {
+            let match = one.driver.core.lastPosition.index
+            for peer: UInt64 in 2...3 { one.receive(peer, term: one.driver.core.term, .appended(match: match)) }
+            one.now += 20
+            one.driver.tick(now: one.now)
+        }
+        one.complete(first)
+        _ = try #require(one.effects().write)
+        one.now += 250
+        one.receive(2, term: one.driver.core.term, .heartbeatReply(round: 0))
+        one.driver.tick(now: one.now)
+        #expect(one.driver.core.isLeader)
+    }
+
     @Test func othersWhoseDisksHaveStoodTooAreNoBetter() throws { #expect(try handOver(othersStand: 300) == nil) }
 
     /// Where all disks are full nobody could vote, and somebody has to take the deletes.

@@ -202,6 +202,7 @@ private final class HostGroup: Sendable {
 
     struct MemberHost: Sendable {
         let engine: any StorageEngine
+        let loop: NodeLoop
         let host: Host
 
         func propose(_ text: String) async -> ProposalResult<[UInt8]> {
@@ -322,9 +323,10 @@ private final class HostGroup: Sendable {
             try engine.write(batch, durability: .synced)
             var configuration = Host.Configuration(staging: StagingArea("\(directory)/staging"))
             configure(&configuration)
+            let loop = try NodeLoop(engine: engine, families: families)
             let host = try Host(
-                configuration: configuration, engine: engine,
-                families: families, layout: layout, machine: TranscriptGroup.ListMachine(), id: id,
+                configuration: configuration, loop: loop, layout: layout, machine: TranscriptGroup.ListMachine(),
+                id: id,
                 incarnation: TranscriptGroup.incarnation(id), seed: id.rawValue, transport: transport
             ) { event in
                 switch event {
@@ -336,7 +338,7 @@ private final class HostGroup: Sendable {
                 }
             }
             transport.group.withLock { $0[id] = host }
-            members.append(MemberHost(engine: engine, host: host))
+            members.append(MemberHost(engine: engine, loop: loop, host: host))
         }
         self.members = members
     }
@@ -378,7 +380,7 @@ private final class HostGroup: Sendable {
             return !stopped
         }
         guard isFirst else { return }
-        for member in members { member.host.stop() }
+        for member in members { member.loop.stop() }
         for member in members { try? member.engine.close() }
         try? FileManager.default.removeItem(atPath: path)
     }

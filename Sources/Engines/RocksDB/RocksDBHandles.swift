@@ -72,7 +72,7 @@
     /// Each choice has its reason, and the figure that it changed, in docs/engines.md.
     package enum RocksOptions {
         /// All families share this budget of memory for writes; the largest is flushed when it is used up.
-        package static let writeBufferBudgetBytes = 48 << 20
+        package static let writeBufferBudgetBytes = 40 << 20
         /// A busy family flushes at this size.
         package static let familyBufferBytes = 16 << 20
         /// What a family takes with its first row. RocksDB would take 1 MiB, and most shards are idle most of the

@@ -49,8 +49,8 @@ final class GroupFront: KvHandler {
         guard let host = node.host else {
             return reply.send(requests.map { KvResponse(id: $0.id, node.unavailable()) })
         }
-        var proposals: [Proposal<GroupReply>] = []
-        var reads: [ClientRead] = []
+        var (commands, writers) = ([[UInt8]](), [Asker]())
+        var reads: [(asker: Asker, question: Question)] = []
         var transactions = Submission()
         let now = HostClock.nanoseconds()
         let cluster = ShardMap.mark(ofCluster: node.clusterID)
@@ -59,6 +59,7 @@ final class GroupFront: KvHandler {
             let pending = NodeMetrics.Operation(request.operation).map { operation in
                 NodeMetrics.Pending(operation: operation, shard: shard(of: request.operation), start: now)
             }
+            let asker = Asker(id: id, pending: pending)
             func refuse(_ error: KvError) { finish(pending, .said(KvResponse(id: id, error)), reply) }
             if request.cluster != 0, cluster != 0, request.cluster != cluster {
                 // The address is another cluster's by now. Nothing was done, and nobody here leads who was meant.
@@ -72,18 +73,13 @@ final class GroupFront: KvHandler {
                     refuse(error)
                     continue
                 }
-                reads.append(reading(pending, id, reply) { self.answer(id, key, $0, isLast: $1) })
-            case .scan(let scan):
-                reads.append(reading(pending, id, reply) { self.answer(id, scan, $0, isLast: $1) })
-            case .listSessions(let question):
-                reads.append(reading(pending, id, reply) { result, _ in self.answer(id, question, result) })
+                reads.append((asker, .key(key)))
+            case .scan(let scan): reads.append((asker, .scan(scan)))
+            case .listSessions(let question): reads.append((asker, .sessions(question)))
             case .closeSession(let shard, let token):
                 if token.count == SessionStamp.tokenBytes {
-                    proposals.append(
-                        Proposal(
-                            GroupCommand.closeSession(shard, token: token).encoded,
-                            { result in self.finish(pending, self.answer(id, result), reply) }
-                        ))
+                    commands.append(GroupCommand.closeSession(shard, token: token).encoded)
+                    writers.append(asker)
                 } else {
                     refuse(KvError(.invalidArgument, "a session token has \(SessionStamp.tokenBytes) bytes"))
                 }
@@ -91,8 +87,8 @@ final class GroupFront: KvHandler {
                 // Nobody here waits for a turn: answers may overtake each other.
                 _ = transact(transaction, stamp, isFull: { reply.isFull }, in: &transactions) { result in
                     switch result {
-                    case .success(let outcome): reply.send([KvResponse(id: id, .transacted(outcome))])
-                    case .failure(let error): reply.send([KvResponse(id: id, error)])
+                    case .success(let outcome): reply.send(KvResponse(id: id, .transacted(outcome)))
+                    case .failure(let error): reply.send(KvResponse(id: id, error))
                     }
                 }
             case .write(let key, let operation, let stamp):
@@ -103,22 +99,46 @@ final class GroupFront: KvHandler {
                     refuse(Self.noSpace)
                 } else {
                     let command = GroupCommand.write(key: key, operation, stamp).proposal
-                    let answer = { @Sendable result in self.finish(pending, self.answer(id, result), reply) }
                     let slowed = source.maySlow ? shard(of: request.operation) : nil
                     let isAdmitted = slowed.map { shard in
                         source.admits(key.count + operation.longestValue.count, to: shard) { isTaken in
-                            guard !isTaken else {
-                                return host.submit(proposals: [Proposal(command, answer)], reads: [])
-                            }
+                            guard !isTaken else { return self.submit([command], of: [asker], [], to: host, reply) }
                             self.finish(pending, .said(KvResponse(id: id, Self.tooFast(shard))), reply)
                         }
                     }
-                    if isAdmitted != false { proposals.append(Proposal(command, answer)) }
+                    guard isAdmitted != false else { continue }
+                    commands.append(command)
+                    writers.append(asker)
                 }
             }
         }
-        host.submit(proposals: proposals, reads: reads)
+        submit(commands, of: writers, reads, to: host, reply)
         submit(&transactions)
+    }
+
+    /// What is kept of a request until it is answered.
+    private struct Asker: Sendable {
+        var id: UInt64
+        var pending: NodeMetrics.Pending?
+    }
+
+    private enum Question: Sendable {
+        case key([UInt8])
+        case scan(KvScan)
+        case sessions(KvSessionQuestion)
+    }
+
+    /// One closure for all commands, and one for all reads.
+    private func submit(
+        _ commands: [[UInt8]], of writers: [Asker], _ reads: [(asker: Asker, question: Question)],
+        to host: ReplicaHost<GroupMachine>, _ reply: any ResponseSink
+    ) {
+        let read = { @Sendable (place: Int, result: ReadResult) in
+            self.read(reads[place].question, for: reads[place].asker, result, reply)
+        }
+        host.submit(commands, reads: reads.indices.map { ClientRead(at: $0, read) }) { place, result in
+            self.finish(writers[place].pending, self.answer(writers[place].id, result), reply)
+        }
     }
 
     /// What is to become of a request.
@@ -132,19 +152,25 @@ final class GroupFront: KvHandler {
         case notInMemory
     }
 
-    /// Looks, and once more after the log's time has passed, if that is overdue.
-    private func reading(
-        _ pending: NodeMetrics.Pending?, _ id: UInt64, _ reply: any ResponseSink,
-        _ look: @escaping @Sendable (ReadResult, _ isLast: Bool) -> Outcome
-    ) -> ClientRead {
-        ClientRead { result in
-            let outcome = reply.isFull ? .said(KvResponse(id: id, Self.crowded)) : look(result, false)
-            switch outcome {
-            case .notInMemory: return false
-            case .overdue: self.afterTimeHasPassed { self.finish(pending, look($0, true), reply) }
-            case .said, .frozen: self.finish(pending, outcome, reply)
-            }
-            return true
+    /// Looks, and once more after the log's time has passed, if that is overdue. False: it isn't in memory.
+    private func read(_ question: Question, for asker: Asker, _ result: ReadResult, _ reply: any ResponseSink) -> Bool {
+        let outcome =
+            reply.isFull
+            ? .said(KvResponse(id: asker.id, Self.crowded)) : look(asker.id, question, result, isLast: false)
+        switch outcome {
+        case .notInMemory: return false
+        case .overdue:
+            afterTimeHasPassed { self.finish(asker.pending, self.look(asker.id, question, $0, isLast: true), reply) }
+        case .said, .frozen: finish(asker.pending, outcome, reply)
+        }
+        return true
+    }
+
+    private func look(_ id: UInt64, _ question: Question, _ result: ReadResult, isLast: Bool) -> Outcome {
+        switch question {
+        case .key(let key): answer(id, key, result, isLast: isLast)
+        case .scan(let scan): answer(id, scan, result, isLast: isLast)
+        case .sessions(let page): answer(id, page, result)
         }
     }
 
@@ -179,7 +205,7 @@ final class GroupFront: KvHandler {
     private func finish(_ pending: NodeMetrics.Pending?, _ response: KvResponse, _ reply: any ResponseSink) {
         // Counted before it is sent: who has an answer finds it in the counts.
         if let pending { node.metrics.answered(pending, response, at: HostClock.nanoseconds()) }
-        reply.send([response])
+        reply.send(response)
     }
 
     /// Whose load a request is; `nil` before the group has learned how many shards there are.

@@ -40,6 +40,7 @@ final class Node<Machine: StateMachine>: Sendable {
 
     private struct State {
         var core: NodeCore
+        var loop: NodeLoop?
         var host: ReplicaHost<Machine>?
         var failure: NodeFailure?
         var httpAddress = ""
@@ -255,19 +256,20 @@ final class Node<Machine: StateMachine>: Sendable {
         configuration.driver.retainedEntries = options.retainedEntries
         configuration.driver.core.isThrifty = !options.isController
         configuration.clientLoop = links.loop
-        // It has no shards, each of which would want one.
-        if options.isController { configuration.spareFamilies = 2 }
-        var random = SystemRandomNumberGenerator()
+        // A controller has no shards, each of which would want a family.
+        let loop = try NodeLoop(engine: engine, families: families, spareFamilies: options.isController ? 2 : 4)
+        var isRunning = false
+        defer { if !isRunning { loop.stop() } }
         let host = try ReplicaHost(
-            configuration: configuration, engine: engine, families: families, layout: layout,
-            machine: makeMachine(), id: id, incarnation: incarnation, seed: random.next(), transport: self,
+            configuration: configuration, loop: loop, layout: layout, machine: makeMachine(), id: id,
+            incarnation: incarnation, seed: .random(in: .min ... .max), transport: self,
             observe: { [weak self] event in self?.observe(event) })
-        let isEnded = state.withLock { state -> Bool in
-            if !state.core.isEnded { state.host = host }
-            return state.core.isEnded
+        isRunning = state.withLock { state in
+            if !state.core.isEnded { (state.loop, state.host) = (loop, host) }
+            return !state.core.isEnded
         }
         // Stopped meanwhile.
-        if isEnded { return host.stop() }
+        guard isRunning else { return }
         links.followLosses { [weak self] in self?.lostTouch(at: $0) }
         let task = Task { [probe] in
             await probe.run { [weak self] in
@@ -394,7 +396,7 @@ final class Node<Machine: StateMachine>: Sendable {
     }
 
     private func close() {
-        host?.stop()
+        state.withLock { $0.loop }?.stop()
         links.stop()
         spaceTask.cancel()
         pacerTask.cancel()

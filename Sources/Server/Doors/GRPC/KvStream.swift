@@ -107,12 +107,13 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     // MARK: - Answers
 
-    func send(_ responses: [KvResponse]) {
-        let bytes = responses.reduce(0) { $0 + $1.payloadBytes }
+    func send(_ responses: [KvResponse]) { for response in responses { send(response) } }
+
+    func send(_ response: KvResponse) {
         let bell = state.withLock { state -> StreamBell? in
             guard !state.isAbandoned else { return nil }
-            state.bytes += bytes
-            state.answers.append(contentsOf: responses)
+            state.bytes += response.payloadBytes
+            state.answers.append(response)
             tell(&state)
             return state.bell
         }
@@ -188,6 +189,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
         let lease: FrameLease
 
         func send(_ responses: [KvResponse]) { stream.send(responses) }
+        func send(_ response: KvResponse) { stream.send(response) }
         var isFull: Bool { stream.isFull }
     }
 }

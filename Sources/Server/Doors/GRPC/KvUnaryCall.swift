@@ -52,8 +52,9 @@ final class KvUnaryCall: StreamSpeaker, ResponseSink {
         handler.handle([said.from(origin)], reply: self)
     }
 
-    func send(_ responses: [KvResponse]) {
-        guard let response = responses.first else { return }
+    func send(_ responses: [KvResponse]) { if let response = responses.first { send(response) } }
+
+    func send(_ response: KvResponse) {
         if case .failed(let error) = response.result { return change { $0.status = .failed(RPCError(error)) } }
         let lease = response.payloadBytes < Self.countedBytesMin ? nil : account.charge(response.payloadBytes)
         change { ($0.answer, $0.lease) = (response, lease) }

@@ -1,0 +1,183 @@
+internal import Engines
+internal import Glibc
+internal import RaftLog
+internal import Synchronization
+
+/// What the loop's writer does for this replica.
+extension ReplicaHost {
+    /// Only whoever serves `writes` has it.
+    struct Writer {
+        var storage: GroupStorage<Machine>
+        var bound = BatchBound()
+        var hasFailed = false
+    }
+
+    func write(_ requests: [WriteRequest]) {
+        writer.withLock { writer in
+            guard !writer.hasFailed else { return }
+            do throws(EngineError) { try writeInBatches(requests[...], &writer) } catch {
+                // An fsync that failed once may have lost anything since the last that succeeded: stop, say so.
+                writer.hasFailed = true
+                published.withLock { $0.condition = error }
+                inbox.close()
+                dismissWaiters()
+                observe(.failed(error))
+            }
+        }
+    }
+
+    /// What has queued goes into one batch and one sync, within reason: the driver judges a disk by what it finishes, and everybody
+    /// waits for the whole batch.
+    private func writeInBatches(_ requests: ArraySlice<WriteRequest>, _ writer: inout Writer) throws(EngineError) {
+        var rest = requests
+        while let first = rest.first {
+            var bytes = first.bytes
+            var count = 1
+            while count < rest.count, bytes + rest[rest.startIndex + count].bytes <= writer.bound.bytes {
+                bytes += rest[rest.startIndex + count].bytes
+                count += 1
+            }
+            writer.bound.wrote(bytes, in: try write(Array(rest.prefix(count)), &writer.storage))
+            rest.removeFirst(count)
+        }
+    }
+
+    /// More answers than this take longer than to wake a thread.
+    private static var quickAnswersMax: Int { 64 }
+
+    /// - Returns: How long the disk took, and what was made for it.
+    private func write(
+        _ requests: [WriteRequest], _ storage: inout GroupStorage<Machine>
+    ) throws(EngineError) -> Milliseconds {
+        let start = HostClock.monotonic()
+        let (batch, outcomes) = try writing.withLock { _ throws(EngineError) in try execute(requests, &storage) }
+        let time = HostClock.monotonic() - start
+        let completed = outcomes.map { ReplicaInput.completed($0.completion) }
+        var late = outcomes.reduce(0) { $0 + $1.abandoned.count }
+        for request in requests { late += request.commands.count { $0.token.map(WaiterTable.isEarly) == false } }
+        let isLong = late > Self.quickAnswersMax
+        if isLong { leave(completed) }
+        if late > 0 {
+            for outcome in outcomes {
+                for token in outcome.abandoned { takeWaiter(token)?.fail(.unknown) }
+            }
+            answer(outcomes, early: false)
+        }
+        // One round only: nobody else can write what comes of it.
+        if !isLong, case .turn = inbox.post(completed) { takeTurn(roundsMax: 1) }
+        if !batch.unmapped.isEmpty { chores.post(.drop(batch.unmapped)) }
+        if batch.tookFamilies { chores.post(.stock) }
+        return time
+    }
+
+    private func execute(
+        _ requests: [WriteRequest], _ storage: inout GroupStorage<Machine>
+    ) throws(EngineError) -> (StorageBatch, [GroupStorage<Machine>.Outcome]) {
+        let view = SnapshotOnDemand(engine)
+        defer { view.close() }
+        var batch = StorageBatch(view: view) { [self] () throws(EngineError) in
+            try whenThereIsRoom { () throws(EngineError) in try families.take() }
+        }
+        batch.reserve(for: requests)
+        batch.writeOut = { [self] (full) throws(EngineError) in
+            try writeWhenThereIsRoom(full)
+            view.close()
+            return view
+        }
+        var outcomes: [GroupStorage<Machine>.Outcome] = []
+        outcomes.reserveCapacity(requests.count)
+        for request in requests { outcomes.append(try storage.execute(request, in: &batch)) }
+        batch.writeOut = nil
+        view.close()
+        // Whoever hears that something is done needs to know that a majority has it. That it was written here matters to who reads
+        // here, and reads wait for that.
+        if outcomes.contains(where: { !$0.replies.isEmpty }) {
+            configuration.clientLoop { [self, outcomes] in answer(outcomes, early: true) }
+        }
+        try writeWhenThereIsRoom(batch)
+        batchesWritten.add(1, ordering: .relaxed)
+        return (batch, outcomes)
+    }
+
+    private func answer(_ outcomes: [GroupStorage<Machine>.Outcome], early: Bool) {
+        // Before the loop: within it, what such a value is like would be looked up for each.
+        var result = ProposalResult<Machine.Reply>.unknown
+        for outcome in outcomes {
+            for answer in outcome.replies where WaiterTable.isEarly(answer.token) == early {
+                guard case .proposal(let together, let place, _)? = takeWaiter(answer.token) else { continue }
+                result = .applied(answer.position, answer.reply)
+                // This host has made them.
+                unsafeDowncast(together, to: Proposals<Machine.Reply>.self).done(place, result)
+            }
+        }
+    }
+
+    private func takeWaiter(_ token: UInt64) -> Waiter? { waiters.withLock { $0.take(token) } }
+
+    private func writeWhenThereIsRoom(_ batch: StorageBatch) throws(EngineError) {
+        try whenThereIsRoom { () throws(EngineError) in
+            let start = HostClock.nanoseconds()
+            try reading.write(batch.batch, durability: batch.durability)
+            loop.written.add(1, ordering: .relaxed)
+            if batch.durability != .buffered {
+                observe(.synced(nanoseconds: HostClock.nanoseconds() - start))
+            }
+        }
+    }
+
+    /// A full disk is not the end: nothing was written, and it is tried again until there is room or the host
+    /// stops. Meanwhile the driver, whose writes don't complete, gives leadership up by itself.
+    private func whenThereIsRoom<Result>(_ body: () throws(EngineError) -> Result) throws(EngineError) -> Result {
+        var wasFull = false
+        defer { if wasFull { loop.isOutOfRoom.store(false, ordering: .relaxed) } }
+        while true {
+            do throws(EngineError) {
+                let result = try body()
+                if wasFull { published.withLock { $0.condition = nil } }
+                return result
+            } catch {
+                guard !waiters.withLock({ $0.isStopped }) else { throw error }
+                switch error {
+                case .noSpace(let place):
+                    if !loop.isOutOfRoom.exchange(true, ordering: .relaxed) { observe(.noSpace(place)) }
+                // Somebody else holds the file: a backup tool, a person with a shell. Nothing was written.
+                case .busy: break
+                default: throw error
+                }
+                published.withLock { $0.condition = error }
+                wasFull = true
+                usleep(200_000)
+            }
+        }
+    }
+}
+
+/// The engine as it is when its first row is read, and again after each `close`: a batch that only adds to the log takes no snapshot.
+/// Nobody else changes what the writer reads.
+private final class SnapshotOnDemand: ReadView {
+    private let engine: any StorageEngine
+    private var taken: (any ReadSnapshot)?
+
+    init(_ engine: any StorageEngine) { self.engine = engine }
+
+    private func snapshot() throws(EngineError) -> any ReadSnapshot {
+        if let taken { return taken }
+        let snapshot = try engine.snapshot()
+        taken = snapshot
+        return snapshot
+    }
+
+    func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? { try snapshot().get(family, key: key) }
+
+    func multiGet(_ family: FamilyID, keys: [[UInt8]]) throws(EngineError) -> [[UInt8]?] {
+        try snapshot().multiGet(family, keys: keys)
+    }
+
+    func cursor(
+        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading: CursorContents
+    ) throws(EngineError) -> any Cursor {
+        try snapshot().cursor(family, lower: lower, upper: upper, reverse: reverse, reading: reading)
+    }
+
+    func close() { taken.take()?.close() }
+}
