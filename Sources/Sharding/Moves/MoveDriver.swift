@@ -298,7 +298,7 @@ public struct MoveDriver: Sendable {
             if now >= recordsAt, !isAsked(.records) { ask(.records, .records, now) }
             return
         }
-        freezeOverruled(map, records, now)
+        if plant != .servesOverruled { freezeOverruled(map, records, now) }
         if isCertain { adopt(map, records, now) }
         if plant == .unfreezesOnTimeout { unfreeze(records, now) }
     }

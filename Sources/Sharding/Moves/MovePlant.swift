@@ -18,4 +18,6 @@ package enum MovePlant: Sendable {
     case collectsUncompared
     /// The shard is frozen, and then copied.
     case freezesFirst
+    /// A target that comes back serves on what the map has overruled.
+    case servesOverruled
 }

@@ -25,6 +25,12 @@ struct ClusterModel {
     private(set) var activated: [ShardEpoch: GroupID] = [:]
     private var rejected: Set<ShardEpoch> = []
     private var forced: Set<ShardEpoch> = []
+    /// Moves that were forced after their target had begun to decide, with that target.
+    private(set) var overruled: [ShardEpoch: GroupID] = [:]
+    /// Those of them whose target hasn't given its copy up yet.
+    private var lingering: Set<ShardEpoch> = []
+    /// The freezes by which groups have done so.
+    private var givenUp: [GroupID: Set<ShardEpoch>] = [:]
     private var collected: Set<ShardEpoch> = []
     private var executed: [ClusterHistory.Stamp: GroupReply] = [:]
 
@@ -71,6 +77,8 @@ struct ClusterModel {
         case (.activate(let shard, let activation), .stepped): return activate(shard, activation, gid)
         case (.reject(let shard), .stepped):
             rejected.insert(shard)
+            lingering.remove(shard)
+            overruled[shard] = nil
             return .nothing
         case (.collect(let shard), .stepped): return collect(shard, gid)
         case (.abandon(let shard), .stepped): return abandon(shard, gid)
@@ -206,6 +214,12 @@ struct ClusterModel {
     }
 
     private mutating func freeze(_ shard: ShardEpoch, to target: GroupID, _ gid: GroupID) -> Finding {
+        let ended = lingering.intersection(overruledMoves(of: shard.shard, at: gid)).filter { $0.epoch < shard.epoch }
+        if !ended.isEmpty || givenUp[gid]?.contains(shard) == true {
+            lingering.subtract(ended)
+            givenUp[gid, default: []].insert(shard)
+            return .nothing
+        }
         // Again, perhaps long after: it changes nothing.
         if sources[shard] == gid { return .nothing }
         switch places[shard.shard] {
@@ -237,8 +251,31 @@ struct ClusterModel {
         return .nothing
     }
 
-    /// The move's target is lost, and has decided nothing.
+    /// The move's target is lost.
     mutating func allowForce(_ shard: ShardEpoch) { forced.insert(shard) }
+
+    /// An activation of the move, whether it is applied already or not, counts for nothing. False: the shard isn't frozen for it.
+    mutating func overrule(_ shard: ShardEpoch, at target: GroupID) -> Bool {
+        guard let source = sources[shard], isFrozen(shard) || activated[shard] != nil else { return false }
+        if rejected.contains(shard) { return true }
+        places[shard.shard] = .frozen(at: source, move: shard, to: target)
+        (activated[shard], overruled[shard]) = (nil, target)
+        lingering.insert(shard)
+        return true
+    }
+
+    func isFrozen(_ shard: ShardEpoch) -> Bool {
+        if case .frozen(_, shard, _)? = places[shard.shard] { true } else { false }
+    }
+
+    private func overruledMoves(of shard: ShardID, at gid: GroupID) -> [ShardEpoch] {
+        overruled.filter { $0.key.shard == shard && $0.value == gid }.map(\.key)
+    }
+
+    /// The group may answer from a copy that was overruled: it hasn't heard of that yet.
+    func mayServeOverruled(_ shard: ShardID, at gid: GroupID) -> Bool {
+        lingering.contains { $0.shard == shard && overruled[$0] == gid }
+    }
 
     /// Of what is frozen only by force, and under an epoch that overrules the move's.
     private mutating func thaw(_ shard: ShardEpoch, _ gid: GroupID) -> Finding {
@@ -255,12 +292,13 @@ struct ClusterModel {
 
     private mutating func activate(_ shard: ShardEpoch, _ activation: Activation, _ gid: GroupID) -> Finding {
         // Again: it changes nothing.
-        if activated[shard] == gid { return .nothing }
+        if activated[shard] == gid || overruled[shard] == gid { return .nothing }
         guard case .frozen(_, shard, gid)? = places[shard.shard] else {
             return .objection("group \(gid) activates \(shard), which is \(describe(shard.shard))")
         }
         places[shard.shard] = .served(by: gid, epoch: shard.epoch)
         activated[shard] = gid
+        lingering.subtract(overruledMoves(of: shard.shard, at: gid))
         return .activated(shard, activation)
     }
 

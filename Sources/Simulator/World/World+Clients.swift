@@ -162,6 +162,7 @@ extension World {
         // Before all keys, and each time something else, so that the entry can be told from others.
         let command = GroupCommand.clear(shard, after: Array("!\(began)".utf8)).encoded
         clearsBegan[command] = began
+        losses.asked(gid, for: shard)
         propose(command, on: node) { _, _ in }
     }
 

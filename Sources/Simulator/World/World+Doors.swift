@@ -21,6 +21,8 @@ extension World {
             let own = ShardMap.mark(ofCluster: nodes[node].directory.cluster)
             if asked.cluster != 0, own != 0, asked.cluster != own { return refuse(request, Self.anotherCluster) }
             if let error = Self.invalid(asked.operation) { return refuse(request, error) }
+            if model.mayServeOverruled(shard(of: request), at: nodes[node].group) { return }
+            losses.asked(nodes[node].group, for: shard(of: request))
             switch asked.operation {
             case .get, .transact(_, nil):
                 let isHasty =

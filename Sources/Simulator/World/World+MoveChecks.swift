@@ -221,6 +221,8 @@ extension World {
             switch record.state {
             case .serving:
                 if map[shard].gid != gid { try violate("group \(gid) serves shard \(shard), which is not its own") }
+            // What was overruled stays, for an operator to look at.
+            case .frozen where model.overruled[ShardEpoch(shard: shard, epoch: record.epoch)] == gid: continue
             case .frozen: try violate("group \(gid) has shard \(shard) frozen at the end")
             case .gone: continue
             }

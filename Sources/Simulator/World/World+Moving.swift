@@ -109,7 +109,7 @@ extension World {
         case .records: look(on: node, hear) { .records(try $0.records()) }
         case .decision(let shard): look(on: node, hear) { .decision(try $0.decision(shard)) }
         case .command(let command):
-            losses.proposed(command)
+            if let decided = losses.proposed(command, by: group.gid) { mayLoseTarget(of: decided) }
             propose(command.encoded, on: node) { world, result in
                 switch result {
                 case .success(.group(.stepped)): try hear(&world, .done)
@@ -126,6 +126,7 @@ extension World {
         case .freeze(let shard, let index, let source):
             try askSource(.freeze(shard, for: group.gid, after: index), source, by: node, hear)
         case .collect(let shard, let decision, let source):
+            losses.collects(shard)
             try askSource(.collect(shard, decision), source, by: node, hear)
         case .handOver(let shard, let source):
             guard let leader = source.leader, let to = nodesByAddress[leader] else { return try hear(&self, .done) }

@@ -78,6 +78,10 @@ extension World.Plant: PlantedBug {
                 "shards that the map calls blank are adopted again, by the leader and by the log",
                 "the issue \"Hard to break\", 4",
                 ["which is frozen", "which is served by"])
+        case .servesOverruled:
+            PlantDescription(
+                "a target that comes back after its move was ended by force serves on", "decision 0028",
+                ["which is not its own"])
         case .servesByOldMap:
             PlantDescription(
                 "a group answers reads of what its old map gives it", "MIT 6.5840, lab 5B",

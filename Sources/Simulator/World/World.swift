@@ -64,6 +64,8 @@ public struct World {
         case snapshotWithoutStaged = "snapshot-without-staged"
         /// The source removes its copy without a look at it.
         case collectsUncompared = "collect-without-comparing"
+        /// A target that comes back after its move was forced serves on.
+        case servesOverruled = "overruled-served"
         /// A frozen shard is written.
         case writesWhileFrozen = "write-while-frozen"
         /// A source ends a move alone though it has frozen the shard for it.
@@ -138,6 +140,7 @@ public struct World {
             case .freezesFirst: .freezesFirst
             case .earlierRoundsCount: .countsEarlierRounds
             case .collectsUncompared: .collectsUncompared
+            case .servesOverruled: .servesOverruled
             default: nil
             }
         }
@@ -218,6 +221,8 @@ public struct World {
         /// Copies that members got from their own group, and moves that were ended by force.
         public var fromFellows = 0
         public var forced = 0
+        /// Of these, those whose target had begun to decide.
+        public var overruled = 0
         /// Bits that flipped on disks, and disks that were lost, for that or another reason.
         public var bitsFlipped = 0
         public var disksLost = 0
@@ -250,6 +255,7 @@ public struct World {
             resumed += other.resumed
             fromFellows += other.fromFellows
             forced += other.forced
+            overruled += other.overruled
             bitsFlipped += other.bitsFlipped
             disksLost += other.disksLost
             damaged += other.damaged
@@ -267,7 +273,7 @@ public struct World {
             let cluster =
                 "\(virtualTime / 1_000) virtual seconds, \(nodes) nodes, \(events) events, \(elections) elections, "
                 + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
-                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed, \(damaged) copies damaged, \(fromFellows) from fellow members, \(forced) moves ended by force"
+                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed, \(damaged) copies damaged, \(fromFellows) from fellow members, \(forced) moves ended by force (\(overruled) behind a decision)"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(sessions) sessions, \(clientCrashes) clients crashed"
@@ -480,7 +486,7 @@ public struct World {
             if sleeps(parcel.to, event) { return }
             try snapshotArrives(parcel)
         case .restart(let node):
-            if lostTarget?.gid == nodes[node].group { return queue.schedule(event, at: now + 100) }
+            if absentTarget == nodes[node].group { return queue.schedule(event, at: now + 100) }
             if !nodes[node].isUp {
                 note(node, nodes[node].life == 0 ? "start" : "restart")
                 try start(node)
