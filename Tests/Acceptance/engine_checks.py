@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import tempfile
@@ -223,3 +224,30 @@ def a_put_allocates_no_more_than_it_did(engine):
         figures = json.loads(done.stdout)
         print(f"   {figures}")
         require(figures["allocations"] <= ALLOCATIONS[engine], f"{figures['allocations']:.2f} allocations for a put")
+
+
+# Likewise, with the making of its command: 26,900 and 46,700 were counted. LMDB maps more than valgrind has addresses for.
+INSTRUCTIONS = {"rocksdb": 31_000, "sqlite": 54_000}
+
+
+@check(list(INSTRUCTIONS), builds=["write-cost"], slow="valgrind takes 7 s")
+def a_put_takes_no_more_instructions_than_it_did(engine):
+    if not shutil.which("valgrind") or not shutil.which("strip"):
+        raise Skipped("counting instructions needs valgrind and strip")
+    with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as path:
+        # valgrind 3.19 gives up at Swift's debug information.
+        program = os.path.join(path, "write-cost")
+        subprocess.run(["strip", "-o", program, built("write-cost")], check=True)
+
+        def count(writes):
+            done = subprocess.run(
+                ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null", program, engine, str(writes)],
+                capture_output=True, text=True, timeout=300, env=dict(os.environ, TMPDIR=path))
+            found = re.search(r"I\s+refs:\s+([\d,]+)", done.stderr)
+            require(done.returncode == 0 and found, f"exit {done.returncode}: {done.stderr[-300:]}")
+            return int(found[1].replace(",", ""))
+
+        # Starting and ending cost both the same.
+        each = (count(12_000) - count(4_000)) // 8_000
+        print(f"   {each} instructions for a put")
+        require(each <= INSTRUCTIONS[engine], f"{each} instructions for a put")

@@ -214,7 +214,7 @@ class Node:
         require(self.process is None, f"{self.directory} runs already")
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                [PROGRAM] + self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                [self.cluster.server or PROGRAM] + self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env=dict(os.environ, **(environment or {})))
 
     def kill(self, how=signal.SIGKILL):
@@ -233,7 +233,9 @@ class Node:
 
 class Cluster:
     def __init__(self, engine="rocksdb", groups=(100, 101), replicas=3, controllers=3, shards=8, retain=10000,
-                 resp=False):
+                 resp=False, server=None):
+        """`server`: another build of the program, for the nodes alone."""
+        self.server = server
         self.path = tempfile.mkdtemp(prefix="flotilla-accept-")
         self.shards, self.retain = shards, retain
         ports = free_ports(controllers + replicas * len(groups))

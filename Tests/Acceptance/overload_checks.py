@@ -147,6 +147,7 @@ class Growth:
 
     def require_bound(self, what):
         self.look()
+        print(f"   {what}: grew by {self.most} MiB")
         require(self.most <= GROWTH, f"{what}: the node grew by {self.most} MiB from {self.before} MiB; bound {GROWTH}")
 
 
