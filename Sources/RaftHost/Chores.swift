@@ -77,9 +77,12 @@ final class Chores: Sendable {
         }
     }
 
-    /// A full disk is not the end: dropping may make room, and others may.
+    /// A full disk is not the end: dropping may make room, and others may. Nor is a file that somebody else holds.
     private func later(_ chore: Chore, after error: EngineError) {
-        guard case .noSpace = error else { return }
+        switch error {
+        case .noSpace, .busy: break
+        default: return
+        }
         usleep(200_000)
         post(chore)
     }

@@ -24,12 +24,12 @@ public final class NodeLoop: Sendable {
     let reader = Lane()
     let herald = Lane()
     let chores: Chores
-    /// Writes that are done, of all groups. Who waits behind them sees by this that the disk doesn't stand.
-    let written = Atomic<UInt64>(0)
     /// The writer tries again and again for want of room.
     let isOutOfRoom = Atomic<Bool>(false)
 
     private let state = Mutex(State())
+    /// Writes that are done, and how many of them have ended a batch of each group.
+    private let written = Mutex((all: UInt64(0), ending: [GroupID: UInt64]()))
     /// Held by whoever stops them, so that a second one waits.
     private let threads = Mutex<[HostThread]>([])
 
@@ -70,7 +70,8 @@ public final class NodeLoop: Sendable {
     /// Those that run here, in the order in which they were started.
     public var groups: [GroupID] { state.withLock { $0.groups.map(\.layout.gid) } }
 
-    /// Stops all groups as `ReplicaHost.stop` does, and then the threads. Blocks until all is quiet: the engine may be closed.
+    /// Stops all groups as `ReplicaHost.stop` does, and then the threads. Blocks until all is quiet: the engine may be closed,
+    /// unless another thread is still making a `ReplicaHost` here, which will throw.
     public func stop() {
         threads.withLock { threads in
             let groups = state.withLock { state in
@@ -109,6 +110,17 @@ public final class NodeLoop: Sendable {
             state.claimed.remove(gid)
         }
     }
+
+    /// - Parameter gid: whose batch it has ended; `nil`: it was a part of one.
+    func noteWrite(ending gid: GroupID?) {
+        written.withLock { written in
+            written.all += 1
+            if let gid { written.ending[gid, default: 0] += 1 }
+        }
+    }
+
+    /// Those of which a group's driver doesn't hear. Who waits behind them sees by this that the disk doesn't stand.
+    func writes(unheardBy gid: GroupID) -> UInt64 { written.withLock { $0.all - ($0.ending[gid] ?? 0) } }
 
     /// The timer is set for too late a time: it is to look again.
     func rouse() { clock.post {} }

@@ -59,9 +59,8 @@ extension ReplicaHost: HostedGroup {
         }
         let isTick = now >= driving.nextTick
         if isTick {
-            let others = loop.written.load(ordering: .relaxed) &- batchesWritten.load(ordering: .relaxed)
             driving.tick(
-                work: engine.workDone &+ others,
+                work: engine.workDone &+ loop.writes(unheardBy: layout.gid),
                 isFull: loop.isOutOfRoom.load(ordering: .relaxed), now: now)
         } else if waitsOnly {
             // Most of what many connections bring, each for itself.
@@ -76,6 +75,7 @@ extension ReplicaHost: HostedGroup {
         // Before anyone hears of what is new in it.
         publish(driving.driver, condition: nil, sent: 0, looksAround: isTick)
         for event in driving.news() {
+            if case .roleChanged = event { unreadable.withLock { $0 = nil } }
             // What is committed waits for the writer too, and its callers can have it from the next leader.
             let stuck =
                 if case .resigned(.diskStands) = event { waiters.withLock { $0.takeProposals() } } else { [Waiter]() }

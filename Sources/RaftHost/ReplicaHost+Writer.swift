@@ -81,6 +81,7 @@ extension ReplicaHost {
         batch.reserve(for: requests)
         batch.writeOut = { [self] (full) throws(EngineError) in
             try writeWhenThereIsRoom(full)
+            loop.noteWrite(ending: nil)
             view.close()
             return view
         }
@@ -95,7 +96,7 @@ extension ReplicaHost {
             configuration.clientLoop { [self, outcomes] in answer(outcomes, early: true) }
         }
         try writeWhenThereIsRoom(batch)
-        batchesWritten.add(1, ordering: .relaxed)
+        loop.noteWrite(ending: layout.gid)
         return (batch, outcomes)
     }
 
@@ -118,7 +119,6 @@ extension ReplicaHost {
         try whenThereIsRoom { () throws(EngineError) in
             let start = HostClock.nanoseconds()
             try reading.write(batch.batch, durability: batch.durability)
-            loop.written.add(1, ordering: .relaxed)
             if batch.durability != .buffered {
                 observe(.synced(nanoseconds: HostClock.nanoseconds() - start))
             }

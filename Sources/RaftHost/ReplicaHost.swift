@@ -134,10 +134,8 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     let reading: ReadDesk
     let tidings: Backlog<Lane.Job>
     let logReads: Backlog<NeededEntries>
-    /// What was wrong with the log when it was last read for a follower who is still behind.
+    /// What was wrong with the log when it was last read, in this office, for a follower who is still behind.
     let unreadable = Mutex<EngineError?>(nil)
-    /// This replica's batches among `loop.written`: of those its driver hears anyway.
-    let batchesWritten = Atomic<UInt64>(0)
     /// Held by whoever stops it, so that a second one waits.
     private let isStopped = Mutex(false)
     let waiters = Mutex<WaiterTable>(WaiterTable())
@@ -292,7 +290,8 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
 
     public var status: ReplicaStatus {
         var status = published.withLock { $0 }
-        status.condition = status.condition ?? unreadable.withLock { $0 } ?? chores.complaint
+        let ofLog = status.role == .leader ? unreadable.withLock { $0 } : nil
+        status.condition = status.condition ?? ofLog ?? chores.complaint
         return status
     }
 

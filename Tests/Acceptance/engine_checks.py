@@ -226,7 +226,7 @@ def a_put_allocates_no_more_than_it_did(engine):
         require(figures["allocations"] <= ALLOCATIONS[engine], f"{figures['allocations']:.2f} allocations for a put")
 
 
-# Likewise, with the making of its command: 26,900 and 46,700 were counted. LMDB maps more than valgrind has addresses for.
+# Likewise, with the making of its command: 26,800 and 47,000 were counted. LMDB maps more than valgrind has addresses for.
 INSTRUCTIONS = {"rocksdb": 31_000, "sqlite": 54_000}
 
 

@@ -176,6 +176,8 @@ import Testing
         group.isolate(nil)
         #expect(await group.damageAndSnapshot(at: behind.host.status.id))
         #expect(try await behind.storedList() == "a b c d")
+        // Who doesn't lead reads its log for nobody.
+        for status in group.members.map(\.host.status) where status.role != .leader { #expect(status.condition == nil) }
     }
 
     @Test func whoWaitsWhenTheHostStopsIsAnswered() async throws {
