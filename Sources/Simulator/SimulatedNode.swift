@@ -39,8 +39,9 @@ struct SimulatedNode {
     var syncingSince: UInt64?
     /// As a leader whose disk is full: the others get on without it since then.
     var outrunSince: UInt64?
-    /// Snapshots in a row that were made for another and brought it nowhere.
-    var attempts: [ReplicaID: (count: Int, index: LogIndex, hasArrived: Bool)] = [:]
+    /// Snapshots in a row that were made for another and brought it nowhere: not to the goal, which is the entry behind the last one's
+    /// index, if there was one.
+    var attempts: [ReplicaID: (count: Int, index: LogIndex, goal: LogIndex, hasArrived: Bool)] = [:]
 
     init(id: ReplicaID, incarnation: Incarnation) {
         self.id = id

@@ -62,12 +62,12 @@ extension Simulation {
     /// A snapshot that has arrived is of use: the log after it is still there.
     mutating func checkAttempts(_ node: Int, _ peer: ReplicaID) throws {
         guard let core = nodes[node].shell?.driver.core else { return }
-        let last = nodes[node].attempts[peer] ?? (0, 0, false)
-        let hasMoved = core.match(of: peer).map { $0 > last.index } ?? true
+        let last = nodes[node].attempts[peer] ?? (0, 0, 1, false)
+        let hasMoved = core.match(of: peer).map { $0 >= last.goal } ?? true
         // Who can't apply takes nothing more into its log either.
         let isExpected = isSettled && now > knowledge.excusedUntil
         let count = !isExpected || hasMoved ? 1 : last.count + (last.hasArrived ? 1 : 0)
-        nodes[node].attempts[peer] = (count, last.index, false)
+        nodes[node].attempts[peer] = (count, last.index, last.goal, false)
         if count > Self.attemptsMax, !trial.allowsElections {
             try violate(
                 "n\(nodes[node].id) makes the snapshot number \(count) in a row for n\(peer), which none of them brought "

@@ -184,6 +184,7 @@ extension Simulation {
         let index = header.applied.position.index
         shell.driver.snapshotStarted(to: member.id, index: index)
         nodes[node].attempts[member.id]?.index = index
+        nodes[node].attempts[member.id]?.goal = min(index + 1, shell.driver.core.lastPosition.index)
         // Late enough for the receiver to lose its disk meanwhile: whoever it is then has to find out.
         let arrival = now + UInt64.random(in: 5...(within ?? (isHealed ? 200 : 2_500)), using: &random)
         let target = Int(member.id.rawValue)
