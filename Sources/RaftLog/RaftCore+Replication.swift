@@ -182,10 +182,9 @@ extension RaftCore {
         }
         follower.next = max(follower.next, follower.match + 1)
         switch follower.state {
-        case .probe: follower.become(.replicate, next: follower.match + 1)
-        case .snapshot:
+        case .probe, .snapshot:
             // From there on the log goes on. What it has been compacted beyond meanwhile comes with the snapshot that is on
-            // its way, and needs no second one.
+            // its way or has just arrived, and needs no second one.
             if follower.match >= log.base.index {
                 follower.become(.replicate, next: follower.match + 1)
             }

@@ -537,7 +537,8 @@ import Testing
         #expect(sent == 4)
     }
 
-    @Test func anAnswerFromBelowTheLogDoesNotAskForASecondSnapshot() throws {
+    @Test(arguments: [false, true])
+    func anAnswerFromBelowTheLogDoesNotAskForASecondSnapshot(hasArrived: Bool) throws {
         var configuration = ReplicaDriver.Configuration()
         configuration.retainedEntries = 4
         let one = DriverFixture(configuration: configuration)
@@ -559,9 +560,11 @@ import Testing
         one.settle()
         one.receive(3, term: one.driver.core.term, .appendRejected(previous: base, hint: none))
         #expect(one.effects().neededSnapshots.map(\.id) == [ReplicaID(3)])
-        one.driver.snapshotStarted(to: ReplicaID(3), index: one.driver.core.applied)
+        let index = one.driver.core.applied
+        one.driver.snapshotStarted(to: ReplicaID(3), index: index)
         try write(10)
         #expect(one.driver.core.firstIndex > base + 2)
+        if hasArrived { one.driver.snapshotEnded(to: ReplicaID(3), index: index) }
         // What it had on its way to the disk when the snapshot was made.
         one.receive(3, term: one.driver.core.term, .appended(match: base + 1))
         #expect(one.effects().neededSnapshots.isEmpty)
