@@ -1,5 +1,4 @@
 internal import Engines
-internal import Glibc
 internal import RaftLog
 internal import Synchronization
 
@@ -11,12 +10,39 @@ final class Chores: Sendable {
         case stock
     }
 
+    /// What is to be done at a time.
+    private struct Agenda {
+        /// When the next slice is due; `nil`: there is nothing to reclaim.
+        var reclaimAt: Milliseconds? = 0
+        /// What has failed, in the order of its times.
+        var retries: [(chore: Chore, at: Milliseconds)] = []
+
+        var wakeAt: Milliseconds? { [reclaimAt, retries.first?.at].compactMap(\.self).min() }
+
+        mutating func takeDue(now: Milliseconds) -> Chore? {
+            if let first = retries.first, first.at <= now { return retries.removeFirst().chore }
+            return reclaimAt ?? .max <= now ? .reclaim : nil
+        }
+
+        /// A full disk is not the end: dropping may make room, and others may. Nor is a file that somebody else holds.
+        mutating func retry(_ chore: Chore, after error: EngineError) {
+            switch error {
+            case .noSpace, .busy: break
+            default: return
+            }
+            let time = HostClock.monotonic() + retryPause
+            if case .reclaim = chore { reclaimAt = time } else { retries.append((chore, time)) }
+        }
+    }
+
+    private static let retryPause: Milliseconds = 200
+
     let lane = Lane()
     private let engine: any StorageEngine
     private let families: FamilyTable
     private let spareFamilies: Int
-    /// When the next slice is due; `nil`: there is nothing to reclaim. Only the lane's thread has it.
-    private let reclaimAt = Mutex<Milliseconds?>(0)
+    /// Only the lane's thread has it.
+    private let agenda = Mutex(Agenda())
     private let lastError = Mutex<EngineError?>(nil)
 
     init(_ engine: any StorageEngine, _ families: FamilyTable, spareFamilies: Int) {
@@ -33,57 +59,48 @@ final class Chores: Sendable {
 
     func run() {
         lane.run {
-            if reclaimAt.withLock({ $0 ?? .max }) <= HostClock.monotonic() { attempt(.reclaim) }
-            return reclaimAt.withLock { $0 }
+            if let due = agenda.withLock({ $0.takeDue(now: HostClock.monotonic()) }) { attempt(due) }
+            return agenda.withLock { $0.wakeAt }
         }
     }
 
     private func attempt(_ chore: Chore) {
         do throws(EngineError) {
-            try reclaimAt.withLock { (reclaimAt) throws(EngineError) in try carryOut(chore, &reclaimAt) }
+            try agenda.withLock { (agenda) throws(EngineError) in try carryOut(chore, &agenda) }
             lastError.withLock { $0 = nil }
         } catch {
             lastError.withLock { $0 = error }
         }
     }
 
-    private func carryOut(_ chore: Chore, _ reclaimAt: inout Milliseconds?) throws(EngineError) {
+    private func carryOut(_ chore: Chore, _ agenda: inout Agenda) throws(EngineError) {
         switch chore {
         case .drop(let unmapped):
-            reclaimAt = reclaimAt ?? 0
+            agenda.reclaimAt = agenda.reclaimAt ?? 0
             for (number, family) in unmapped.enumerated() {
                 do throws(EngineError) { try engine.dropFamily(family) } catch {
-                    later(.drop(Array(unmapped[number...])), after: error)
+                    agenda.retry(.drop(Array(unmapped[number...])), after: error)
                     throw error
                 }
             }
         case .reclaim:
             // One slice at a time: whatever else is to be done comes between them.
             do throws(EngineError) {
-                reclaimAt = nil
+                agenda.reclaimAt = nil
                 let start = HostClock.monotonic()
                 guard try engine.reclaim() else { return }
                 let end = HostClock.monotonic()
-                reclaimAt = end + max(1, Milliseconds(SliceRest.after(.milliseconds(end - start)) / .milliseconds(1)))
+                let rest = SliceRest.after(.milliseconds(end - start))
+                agenda.reclaimAt = end + max(1, Milliseconds(rest / .milliseconds(1)))
             } catch {
-                later(.reclaim, after: error)
+                agenda.retry(.reclaim, after: error)
                 throw error
             }
         case .stock:
             do throws(EngineError) { try families.stock(spareFamilies) } catch {
-                later(.stock, after: error)
+                agenda.retry(.stock, after: error)
                 throw error
             }
         }
-    }
-
-    /// A full disk is not the end: dropping may make room, and others may. Nor is a file that somebody else holds.
-    private func later(_ chore: Chore, after error: EngineError) {
-        switch error {
-        case .noSpace, .busy: break
-        default: return
-        }
-        usleep(200_000)
-        post(chore)
     }
 }

@@ -75,6 +75,20 @@ import Testing
         }
         #expect(after == before)
     }
+
+    @Test(arguments: [EngineError.busy("file"), .noSpace(place: "disk")])
+    func aDropThatFailsForAPassingReasonIsTriedAgain(_ reason: EngineError) async throws {
+        let fleet = try Fleet(nodes: 1, groups: [1])
+        defer { fleet.stop() }
+        let (host, disk) = (try await fleet.leader(of: 1).host, fleet.nodes[0].disk)
+        let family = try fleet.nodes[0].families.take()
+        disk.dropFailures.withLock { $0 = [reason, reason] }
+        let dropped = try await Fleet.first { (said: @escaping @Sendable (FamilyID) -> Void) in
+            disk.afterDrop.withLock { $0 = said }
+            host.discard([family])
+        }
+        #expect(dropped == family && disk.dropFailures.withLock { $0.isEmpty })
+    }
 }
 
 /// Nodes in one process, each with a replica of every group.
@@ -196,10 +210,12 @@ private final class Fleet: Sendable {
     }
 }
 
-/// An engine in memory whose writes can be held up, and that counts its snapshots.
+/// An engine in memory whose writes can be held up, whose drops can fail, and that counts its snapshots.
 private final class WatchedDisk: StorageEngine, @unchecked Sendable {
     let snapshots = Atomic<Int>(0)
     let afterNextWrite = Mutex<(@Sendable () -> Void)?>(nil)
+    let dropFailures = Mutex<[EngineError]>([])
+    let afterDrop = Mutex<(@Sendable (FamilyID) -> Void)?>(nil)
     private let inner = MemoryEngine()
     private let condition = NSCondition()
     private var isHeld = false
@@ -223,11 +239,16 @@ private final class WatchedDisk: StorageEngine, @unchecked Sendable {
         return try inner.snapshot()
     }
 
+    func dropFamily(_ family: FamilyID) throws(EngineError) {
+        if let failure = dropFailures.withLock({ $0.popLast() }) { throw failure }
+        try inner.dropFamily(family)
+        afterDrop.withLock { $0 }?(family)
+    }
+
     var kind: EngineKind { inner.kind }
     var capabilities: EngineCapabilities { inner.capabilities }
     func families() throws(EngineError) -> [FamilyID] { try inner.families() }
     func createFamily(_ family: FamilyID) throws(EngineError) { try inner.createFamily(family) }
-    func dropFamily(_ family: FamilyID) throws(EngineError) { try inner.dropFamily(family) }
     func reclaim() throws(EngineError) -> Bool { try inner.reclaim() }
     func export(
         _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
