@@ -106,6 +106,7 @@ struct BenchVerb: AsyncParsableCommand {
         @Option(help: "Callers who put, 0 to 1024.") var writers = 16
         @Option(help: "Callers who get, 0 to 1024.") var readers = 16
         @Option(help: "So many of a hundred callers use the shard that moves, 0 to 100.") var share = 25
+        @Option(help: "Seconds before each move, with which it is compared, 0.1 to 86400.") var pause = 2.0
 
         func validate() throws {
             try require("--shard", shard, in: 0...Limits.shardCountMax - 1)
@@ -115,6 +116,7 @@ struct BenchVerb: AsyncParsableCommand {
             try require("--writers", writers, in: 0...1_024)
             try require("--readers", readers, in: 0...1_024)
             try require("--share", share, in: 0...100)
+            try require("--pause", pause, in: ArgumentLimits.seconds, "seconds")
         }
 
         func run() async throws {
@@ -127,6 +129,7 @@ struct BenchVerb: AsyncParsableCommand {
             bench.writers = writers
             bench.readers = readers
             bench.share = share
+            bench.pauseSeconds = pause
             let (client, controller) = (cluster.makeClient(), cluster.makeController())
             let result: MoveBench.Result
             do {
