@@ -14,13 +14,14 @@ final class Chores: Sendable {
     private struct Agenda {
         /// When the next slice is due; `nil`: there is nothing to reclaim.
         var reclaimAt: Milliseconds? = 0
-        /// What has failed, in the order of its times.
-        var retries: [(chore: Chore, at: Milliseconds)] = []
+        /// What has failed. One pause is for all of them: each try takes the engine from its writers.
+        private var retries: [Chore] = []
+        private var retryAt: Milliseconds = 0
 
-        var wakeAt: Milliseconds? { [reclaimAt, retries.first?.at].compactMap(\.self).min() }
+        var wakeAt: Milliseconds? { retries.isEmpty ? reclaimAt : min(retryAt, reclaimAt ?? .max) }
 
         mutating func takeDue(now: Milliseconds) -> Chore? {
-            if let first = retries.first, first.at <= now { return retries.removeFirst().chore }
+            if !retries.isEmpty, retryAt <= now { return retries.removeFirst() }
             return reclaimAt ?? .max <= now ? .reclaim : nil
         }
 
@@ -30,8 +31,9 @@ final class Chores: Sendable {
             case .noSpace, .busy: break
             default: return
             }
-            let time = HostClock.monotonic() + retryPause
-            if case .reclaim = chore { reclaimAt = time } else { retries.append((chore, time)) }
+            let now = HostClock.monotonic()
+            if retryAt <= now { retryAt = now + retryPause }
+            if case .reclaim = chore { reclaimAt = retryAt } else { retries.append(chore) }
         }
     }
 
