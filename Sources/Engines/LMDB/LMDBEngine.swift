@@ -278,15 +278,23 @@
             of batch: WriteBatch, with slice: Overlay.Slice, _ environment: LMDBEnvironment,
             _ families: FamilyMap<MDB_dbi>
         ) throws(EngineError) {
+            try commit(under: slice, environment) { (transaction) throws(EngineError) in
+                try Self.apply(slice.rows, transaction, families) { _ in true }
+                try Self.apply(batch, transaction, families) { !$0.mayLag }
+            }
+        }
+
+        /// Runs one write transaction under an overlay that stays, but for the slice that `body` places.
+        private func commit(
+            under slice: Overlay.Slice, _ environment: LMDBEnvironment,
+            _ body: (LMDBTransaction) throws(EngineError) -> Void
+        ) throws(EngineError) {
             let before = state.withLock { state in
                 defer { state.base = environment.lastTransaction + 1 }
                 return state.base
             }
             do throws(EngineError) {
-                try environment.write { (transaction) throws(EngineError) in
-                    try Self.apply(slice.rows, transaction, families) { _ in true }
-                    try Self.apply(batch, transaction, families) { !$0.mayLag }
-                }
+                try environment.write(body)
                 state.withLock { state in
                     state.base = environment.lastTransaction
                     state.overlay.placed(slice)
@@ -354,16 +362,21 @@
         }
 
         /// Rows that come after all that the family holds, in one transaction.
-        func append(_ rows: WriteBatch, to family: FamilyID) throws(EngineError) {
+        ///
+        /// - Parameter isLast: what lags of other families is written too. With each slice it would cost more pages than the slice.
+        func append(_ rows: WriteBatch, to family: FamilyID, isLast: Bool) throws(EngineError) {
             try locked { (environment) throws(EngineError) in
                 guard let dbi = state.withLock({ $0.families[family] }) else { throw .familyMissing(family) }
-                try commit(environment) { (transaction) throws(EngineError) in
+                func put(_ transaction: LMDBTransaction) throws(EngineError) {
                     try rows.forEach { (operation) throws(EngineError) in
                         if case .put(_, let key, let value) = operation {
                             try transaction.put(dbi, key, value, flags: UInt32(MDB_APPEND))
                         }
                     }
                 }
+                // A deletion that waits must not come after.
+                if isLast || state.withLock({ $0.overlay[family] != nil }) { return try commit(environment, put) }
+                try commit(under: Overlay.Slice(), environment, put)
             }
         }
 
@@ -415,13 +428,12 @@
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
             slice.put(family, key: key, value: value)
-            if engine.loadPace.isSlice(slice.byteCount) { try engine.loadPace.slice(finish) }
-        }
-
-        func finish() throws(EngineError) {
-            try engine.append(slice, to: family)
+            guard engine.loadPace.isSlice(slice.byteCount) else { return }
+            try engine.loadPace.slice { () throws(EngineError) in try engine.append(slice, to: family, isLast: false) }
             slice.removeAll()
         }
+
+        func finish() throws(EngineError) { try engine.append(slice, to: family, isLast: true) }
 
         /// The rows go as those of any dropped family do.
         func abandon() {

@@ -398,8 +398,8 @@
             try locked { (writer, state) throws(EngineError) in
                 guard state.families.contains(family) else { throw .familyMissing(family) }
                 try rows.validate { $0 == family }
-                // A deletion that waits must not come after.
-                try flush(writer, &state, synced: false)
+                // A deletion that waits must not come after. What waits of others would cost more pages than each slice.
+                if synced || overlay.withLock({ $0[family] != nil }) { try flush(writer, &state, synced: false) }
                 try transaction(writer, &state, synced: synced) { () throws(EngineError) in
                     let insert = try writer.statement(.load, family)
                     try rows.withOperations { (operations, bytes) throws(EngineError) in
