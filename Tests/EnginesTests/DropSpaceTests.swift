@@ -10,6 +10,7 @@ import Testing
         let sizes = try DropCampaign(kind, shardBytes: mebibytes << 20).run(cycles: cycles)
         // What RocksDB's threads have removed so far is more or less one shard.
         let most = max(1.5 * Double(sizes[..<3].max()!), Double(3 * mebibytes << 20))
-        #expect(Double(sizes[cycles - 1]) <= most, "\(sizes)")
+        // It looks for leftovers once a second, in which a fast disk has several cycles.
+        #expect(Double(sizes.suffix(cycles / 3).min()!) <= most, "\(sizes)")
     }
 }
