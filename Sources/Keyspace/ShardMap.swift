@@ -9,7 +9,7 @@ public struct ShardMap: Sendable, Equatable {
         /// The epoch under which it serves. Every move has a higher one.
         public var epoch: UInt64
         public var move: Move?
-        /// The group was given it under this epoch with nothing in it: it need not bring it from anywhere.
+        /// Nobody else has anything of it: if the group has nothing either, it begins with an empty shard.
         public var isBlank: Bool
 
         /// - Parameter isBlank: `nil`: under epoch 1, as long as nothing was ever given up.

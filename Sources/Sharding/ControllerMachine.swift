@@ -45,6 +45,8 @@ public struct ControllerMachine: StateMachine {
         case outlivesHolds
         /// Moves begin while they are held.
         case ignoresHolds
+        /// A group that is given up keeps what is on its way there.
+        case keepsMovesToGivenUp
     }
 
     public init() {}
@@ -197,12 +199,13 @@ public struct ControllerMachine: StateMachine {
         case .move(let shard, let gid): try next.move(shard, to: gid)
         case .report(let shard, let epoch, let event):
             let before = next.map.row(shard)
+            if event == .activated { try next.map.checkActivation(of: shard, epoch: epoch) }
             next.map.report(shard, epoch: epoch, event, isHeld: isHeld)
             if plant == .reusesEpochs, event == .activated, let before { next.map[shard].epoch = before.epoch }
         case .relocate(let gid, let addresses, let index, let identity):
             try next.map.relocate(gid, addresses, membershipIndex: index, identity: identity)
         case .abort(let shard, let isForced): try next.abort(shard, isForced: isForced)
-        case .giveUp(let gid): try next.map.giveUp(gid, isHeld: isHeld)
+        case .giveUp(let gid): try next.map.giveUp(gid, isHeld: isHeld, keepsArrivals: plant == .keepsMovesToGivenUp)
         case .pin(let shard, let gid): try next.pin(shard, to: gid)
         case .unpin(let shards): try next.map.unpin(shards, isHeld: isHeld)
         case .weigh(let weights): try next.map.weigh(weights, isHeld: isHeld)

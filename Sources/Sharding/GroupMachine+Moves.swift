@@ -12,7 +12,7 @@ extension GroupMachine {
             return .outOfStep("the cluster has \(self.shardCount ?? 0) shards, not \(shardCount)")
         }
         guard shard.shard.index < shardCount else { return Self.outOfRange(shard, shardCount) }
-        guard shards[shard.shard] == nil || plant == .adoptsTwice else { return .stepped }
+        guard shards[shard.shard]?.isGone(before: shard.epoch) ?? true || plant == .adoptsTwice else { return .stepped }
         setRecord(shard.shard, ShardRecord(state: .serving, epoch: shard.epoch))
         return .stepped
     }

@@ -30,6 +30,8 @@ public enum MapChange: Sendable, Equatable {
         case wasRejected(by: GroupID)
         /// Its move has ended without arriving.
         case stays(at: GroupID)
+        /// Its target had it and is lost: the source serves what it had frozen, or nothing if it has removed that.
+        case goesBack(to: GroupID)
         case belongsToNobody
         case pinned(to: GroupID)
         case unpinned
@@ -94,7 +96,9 @@ extension ShardMap {
 
     private static func end(of move: Move, _ row: Row) -> MapChange.ShardEvent {
         if row.gid == move.to { return move.phase == .collecting ? .collected(from: move.from) : .arrived(at: move.to) }
+        if move.phase == .collecting { return .goesBack(to: move.from) }
         // What a group has had from the beginning counts as blank, whatever is in it now.
-        return row.isBlank && row.epoch > move.epoch ? .begins(at: row.gid) : .stays(at: row.gid)
+        let isLost = move.from == .none || move.phase == .rejected && row.epoch > move.epoch
+        return row.isBlank && isLost ? .begins(at: row.gid) : .stays(at: row.gid)
     }
 }

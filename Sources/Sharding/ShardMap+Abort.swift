@@ -1,4 +1,4 @@
-internal import Keyspace
+package import Keyspace
 
 /// How moves end that don't arrive, and what becomes of shards whose group is lost
 /// (docs/adr/0028-a-move-ends-where-it-is-decided.md).
@@ -23,15 +23,29 @@ extension ShardMap {
                 "group \(move.to) has taken shard \(shard) over already; `controller move \(shard) \(move.from)` brings it "
                     + "back")
         case .moving, .aborting, .collecting:
-            if move.from == .none {
-                declareLost(shard)
-            } else {
-                // A group that nobody has heard of yet has still to begin with it.
-                let isUntouched = row.isBlank && move.phase.isOpen && groups[move.from]?.hasReported == false
-                self[shard] = Row(gid: move.from, epoch: move.epoch + 1, isBlank: isUntouched)
-            }
+            overrule(move, of: shard)
             moveHasEnded(isHeld: isHeld, avoiding: [shard: move.to])
         }
+    }
+
+    /// The target is lost: the source serves its copy again. Once the target has served, the source may have removed that without
+    /// anybody having heard of it, and then it begins with nothing (decision 0055).
+    private mutating func overrule(_ move: Move, of shard: ShardID) {
+        guard move.from != .none else { return declareLost(shard) }
+        self[shard] = Row(
+            gid: move.from, epoch: move.epoch + 1, isBlank: self[shard].isBlank || move.phase == .collecting)
+    }
+
+    /// A target that was overruled must not go on to have its source's copy removed.
+    func checkActivation(of shard: ShardID, epoch: UInt64) throws(ControllerRefusal) {
+        guard let row = row(shard), row.epoch > epoch else { return }
+        throw ControllerRefusal(
+            .precondition, "the move of shard \(shard) under epoch \(epoch) is over; group \(row.gid) serves it")
+    }
+
+    /// Shards that a group serves while they are copied.
+    package func leaving(_ gid: GroupID) -> Set<ShardID> {
+        Set(moves.filter { $0.move.from == gid && $0.move.phase == .moving }.map(\.shard))
     }
 
     /// Groups that leave or are drained take nothing over any more, unless they have done so already.
@@ -42,8 +56,11 @@ extension ShardMap {
     }
 
     /// The group's data is lost for good: it may begin again with empty shards. What is on the move from it ends where its
-    /// newest copy is: the target's log decides whether it has that copy, and needs nothing of the source to do so.
-    mutating func giveUp(_ gid: GroupID, isHeld: Bool) throws(ControllerRefusal) {
+    /// newest copy is: the target's log decides whether it has that copy, and needs nothing of the source to do so. What is on
+    /// its way to it stays with its source, as by force.
+    ///
+    /// - Parameter keepsArrivals: a planted defect.
+    mutating func giveUp(_ gid: GroupID, isHeld: Bool, keepsArrivals: Bool = false) throws(ControllerRefusal) {
         guard groups[gid] != nil else { throw unknown(gid) }
         groups[gid]?.identity = []
         groups[gid]?.membershipIndex = 0
@@ -52,6 +69,11 @@ extension ShardMap {
             let row = self[shard]
             guard let move = row.move else {
                 if row.gid == gid { self[shard] = Row(gid: gid, epoch: row.epoch + 1, isBlank: true) }
+                continue
+            }
+            if move.to == gid, move.phase != .rejected, !keepsArrivals {
+                overrule(move, of: shard)
+                hasEnded = true
                 continue
             }
             // Somebody else serves it, or may soon: it must not begin here as well.

@@ -208,7 +208,8 @@ extension ShardMap {
         case (.collected, .collecting): self[shard].move = nil
         case (.collected, .rejected):
             // The epoch is used up: a next move must have a higher one.
-            self[shard] = Row(gid: move.from, epoch: epoch)
+            // Its source may not have begun yet with what was declared lost. That it once was the first owner says nothing any more.
+            self[shard] = Row(gid: move.from, epoch: epoch, isBlank: self[shard].isBlank && self[shard].epoch > 1)
         default: return
         }
         guard self[shard].move == nil else { return }

@@ -42,6 +42,9 @@ public struct ShardRecord: Sendable, Equatable {
         state == .serving && gid != .none && gid != own && epoch > self.epoch
     }
 
+    /// Nothing of the shard is here, since a move under an earlier epoch.
+    func isGone(before epoch: UInt64) -> Bool { state == .gone && self.epoch < epoch }
+
     /// Whether a copy that arrives under this epoch takes the place of what is here. A copy that is frozen for an earlier
     /// move was overruled: another group has served the shard since, or it couldn't come back.
     func givesWay(to epoch: UInt64) -> Bool {

@@ -132,6 +132,49 @@ def a_shard_that_is_frozen_for_a_group_that_is_lost_for_good_is_served_again_by_
         back_up(cluster)
 
 
+def taken_over_and_lost(cluster, failpoint):
+    """Group 101 serves shard 0, hasn't told the controller that its move is over, and is lost. Returns the keys that were put."""
+    all_at(cluster, 100)
+    for node in cluster.group(101):
+        node.kill()
+        node.start({"FLOTILLA_FAILPOINTS": f"{failpoint}=60000"})
+    keys = {f"key{number}": f"value{number}" for number in range(50)}
+    cluster.put_many(list(keys.items()))
+    cluster.move(0, 101)
+    wait_for("the activation", lambda: [move["phase"] for move in cluster.query()["moves"]] == ["Collecting"])
+    if failpoint == "after-collect":
+        wait_for("the source's copy to go", lambda: all(
+            row["state"] != "BePulling" for node in cluster.status(100) for row in node["shards"]))
+    lose(cluster, 101)
+    return keys
+
+
+@check()
+def a_shard_that_only_its_lost_target_had_begins_empty_by_force(engine):
+    with Cluster(engine, shards=2).up() as cluster:
+        keys = taken_over_and_lost(cluster, "after-collect")
+        out = cluster.run("controller", "move", "0", "--force-abort", "--accept-loss").decode()
+        require("shards 0: back at group 100" in out and "or empty" in out, out)
+        wait_for("the shard", lambda: cluster.cli("kv", "scan", "--limit", "100", "--timeout", "5")[0] == 0, 30)
+        found = cluster.contents()
+        require(found and found.items() < keys.items(), f"{len(found)} keys are left")
+        require(any("shard 0 begins here with nothing" in node.log_text() for node in cluster.group(100)), "nobody says so")
+        cluster.put_many(list(keys.items()))
+        cluster.run("controller", "leave", "101")
+        back_up(cluster)
+
+
+@check()
+def what_was_on_its_way_to_a_group_that_is_given_up_is_served_by_its_source(engine):
+    with Cluster(engine, shards=2).up() as cluster:
+        keys = taken_over_and_lost(cluster, "before-collect")
+        out = cluster.run("controller", "give-up", "101", "--lose-data").decode()
+        require("shards 0: back at group 100" in out, out)
+        require(cluster.query()["moves"] == [], f"{cluster.query()}")
+        wait_for("the shard", lambda: cluster.cli("kv", "scan", "--limit", "100", "--timeout", "5")[0] == 0, 30)
+        require(cluster.contents() == keys, "contents differ")
+
+
 @check()
 def a_shard_of_a_lost_group_ends_where_its_newest_copy_is(engine):
     with Cluster(engine, shards=2).up() as cluster:

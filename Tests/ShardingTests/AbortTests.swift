@@ -79,9 +79,11 @@ import Testing
     func byForceTheSourceServesUnderAHigherEpochThanTheMove(heard: [ControllerCommand.MoveEvent]) throws {
         let bench = try moving()
         for event in heard { try report(bench, event) }
-        let used = try #require(bench.map[shard].move?.epoch)
+        let (used, wasBlank) = (try #require(bench.map[shard].move?.epoch), bench.map[shard].isBlank)
         #expect(try abort(bench, isForced: true) == nil)
-        #expect(bench.map[shard] == .init(gid: 1, epoch: used + 1, isBlank: false))
+        #expect(bench.map[shard] == .init(gid: 1, epoch: used + 1, isBlank: wasBlank || !heard.isEmpty))
+        let late = try bench.refusal(.report(shard: shard, epoch: used, event: .activated))
+        #expect(late?.kind == .precondition, "or it would go on, and have the source's copy removed")
         // What the target says of it afterwards is old news.
         let map = bench.map
         for event in [ControllerCommand.MoveEvent.activated, .rejected, .collected] {
@@ -142,11 +144,11 @@ import Testing
         try bench.run(.move(shard: shard, to: 1))
         try bench.run(.abort(shard: shard, isForced: true))
         #expect(bench.map[shard].gid == 3 && bench.map[shard].isBlank)
-        // Whoever has begun has rows in it.
+        // One that has said who it is may not have begun either.
         let other = try #require(bench.map.shardIDs.first { bench.map[$0].gid == 1 })
         try bench.run(.move(shard: other, to: 3))
         try bench.run(.abort(shard: other, isForced: true))
-        #expect(bench.map[other].gid == 1 && !bench.map[other].isBlank)
+        #expect(bench.map[other].gid == 1 && bench.map[other].isBlank)
     }
 
     /// A group without a leader has the fewest shards, and would be chosen again and again.
@@ -193,6 +195,15 @@ import Testing
         try report(collecting, .activated)
         try collecting.run(.giveUp(1))
         #expect(collecting.map[shard].gid == 2 && collecting.map[shard].move == nil)
+    }
+
+    @Test(arguments: [[], [.activated]] as [[ControllerCommand.MoveEvent]])
+    func whatIsOnItsWayToAGroupThatIsGivenUpStaysWithItsSource(heard: [ControllerCommand.MoveEvent]) throws {
+        let bench = try moving()
+        for event in heard { try report(bench, event) }
+        let used = try #require(bench.map[shard].move?.epoch)
+        try bench.run(.giveUp(2))
+        #expect(bench.map[shard].gid == 1 && bench.map[shard].epoch == used + 1 && bench.map[shard].move == nil)
     }
 
     @Test func ofALostSourceAndALostTargetNothingIsLeft() throws {
@@ -267,6 +278,16 @@ import Testing
             return
         }
         #expect(try source.run(.freeze(ShardEpoch(shard: 0, epoch: 4), to: 2)) == .stepped)
+    }
+
+    @Test func onlyWhatHasGoneIsAdoptedAgainAndOnlyUnderALaterEpoch() throws {
+        let (source, later) = (try source(), ShardEpoch(shard: 0, epoch: 3))
+        #expect(try source.run([.freeze(epoch, to: 2), .adopt(later, shardCount: 4)]) == [.stepped, .stepped])
+        #expect(try source.reader.record(0)?.state == .frozen(to: 2, epoch: 2))
+        #expect(try source.run([.collect(epoch), .adopt(epoch, shardCount: 4)]) == [.stepped, .stepped])
+        #expect(try source.reader.record(0)?.state == .gone)
+        #expect(try source.run(.adopt(later, shardCount: 4)) == .stepped)
+        #expect(try source.reader.record(0)?.state == .serving && value(source) == nil)
     }
 
     @Test func whatHasGoneDoesNotThawIntoAnEmptyShard() throws {

@@ -221,6 +221,16 @@ extension MoveDriverTests {
         #expect(bench.count { if case .command = $0 { true } else { false } } == 0)
     }
 
+    @Test func aShardThatHasGoneBeginsEmptyOnceItsLossIsAccepted() throws {
+        var map = Self.map(8, moves: 0)
+        map[0] = .init(gid: Self.own, epoch: 3, isBlank: true)
+        var bench = Bench(Self.leader())
+        try bench.give(map)
+        try bench.answer(.records([0: ShardRecord(state: .gone, epoch: 2)])) { $0 == .records }
+        #expect(bench.notes.count { $0.contains("begins here with nothing in it") } == 1)
+        #expect(bench.count(where: isCommand(.adopt(ShardEpoch(shard: 0, epoch: 3), shardCount: 8))) == 1)
+    }
+
     /// What is staged goes once the log has decided: an entry that maps it may be there by then.
     @Test func whatIsStagedForAMoveThatTheMapHasNoMoreIsRejectedByTheLog() throws {
         var bench = Bench(Self.leader())

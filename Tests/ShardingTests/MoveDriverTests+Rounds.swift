@@ -257,6 +257,19 @@ extension MoveDriverTests {
         #expect(bench.count { isStage($0, of: 4) } == 1)
     }
 
+    @Test func aMemberThatGoesWhileAnActivationIsAwaitedIsNotWaitedFor() throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        try bring(&bench)
+        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 3) }
+        #expect(bench.count(where: isCollect) == 0)
+        var standing = Self.leader()
+        standing.membership = Self.membership(2, index: 40)
+        bench.driver.observe(standing)
+        bench.pump()
+        #expect(bench.count(where: isCollect) == 1)
+    }
+
     @Test func anActivationThatNobodyElseAppliesIsGivenUpAndBegunAgain() throws {
         var bench = Bench(Self.leader())
         try bench.give(Self.map())

@@ -35,12 +35,13 @@ import Testing
         #expect(total.unknown > 0 && total.failed > 0 && total.repeats > 0 && total.clientCrashes > 0)
     }
 
-    @Test func movesAreEndedByForceAndCopiesComeFromFellowMembers() {
+    @Test func whatIsRareHappensToo() {
         var total = World.run(World.Options(seed: 47))
-        for seed in UInt64(48)...200 where total.forced == 0 || total.fromFellows == 0 {
-            total.add(World.run(World.Options(seed: seed)))
+        var counts: [Int] {
+            [total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited]
         }
-        #expect(total.forced > 0 && total.fromFellows > 0)
+        for seed in UInt64(48)...200 where counts.contains(0) { total.add(World.run(World.Options(seed: seed))) }
+        #expect(!counts.contains(0))
     }
 
     /// Up to 1,024 callers write into the shard that moves, onto slow disks: it arrives, again and again, and all that
@@ -91,11 +92,14 @@ import Testing
 
     /// One of the first seeds finds each, for the right reason: which of them it is shifts with every change of what
     /// the cluster does, so a single seed would be a test of the dice. (One ends the process that runs it, and
-    /// three may take hundreds: `scripts/sim-plants` has them.)
+    /// four may take hundreds: `scripts/sim-plants` has them.)
     @Test(
         arguments: World.Plant.allCases.filter {
             $0.description.defence == nil
-                && ![.goesBackForOldTries, .earlierRoundsCount, .servesByOldMap, .forgetsTimeShift].contains($0)
+                && ![
+                    .goesBackForOldTries, .earlierRoundsCount, .servesByOldMap, .forgetsTimeShift, .givenUpTargetStays,
+                ]
+                .contains($0)
         })
     func aPlantedBugIsFound(plant: World.Plant) {
         var others: [String] = []

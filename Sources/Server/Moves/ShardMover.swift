@@ -107,6 +107,7 @@ final class ShardMover: Sendable {
         case .collect(let shard, let decision, var source):
             await Failpoint.reach("before-collect")
             try await node.calls.collect(shard, decision, &source)
+            await Failpoint.reach("after-collect")
             return .done
         case .handOver(let shard, let source):
             let address = standing.membership[standing.id]?.address ?? ""

@@ -63,6 +63,8 @@ public struct MoveDriver: Sendable {
     /// What it said last, if it didn't take them.
     private var refusal: MoveAnswer.Failure?
     private var moves: [ShardEpoch: (move: ShardMove, attempt: UInt64)] = [:]
+    /// Than when the moves were last woken: one may wait for somebody who has gone.
+    private var hasOtherMembers = false
     /// Moves that failed lately, and when to try again.
     private var resting: [ShardEpoch: Milliseconds] = [:]
     /// The map's moves out of this group that may still arrive.
@@ -116,6 +118,7 @@ public struct MoveDriver: Sendable {
         if let name = standing.waitsFor, StagedShard.shard(ofName: name) != missingTried?.shard, missing == nil {
             missingAt = 0
         }
+        if standing.membership.index != self.standing.membership.index { hasOtherMembers = true }
         self.standing = standing
     }
 
@@ -309,10 +312,13 @@ public struct MoveDriver: Sendable {
             standing.identity.isEmpty || map.groups[own]?.identity == standing.identity,
             "group \(own) is to begin with empty shards, and map \(map.number) knows it by other disks")
         let given = map.shardIDs.lazy.filter { [own, plant] shard in
-            map[shard].gid == own && map[shard].isBlank && (records[shard] == nil || plant == .adoptsTwice)
+            guard map[shard].gid == own, map[shard].isBlank else { return false }
+            guard let record = records[shard], plant != .adoptsTwice else { return true }
+            return record.isGone(before: map[shard].epoch) && plant != .staysGone
         }
         for shard in given.prefix(Self.adoptionsAtOnce) {
             let epoch = ShardEpoch(shard: shard, epoch: map[shard].epoch)
+            if records[shard]?.state == .gone, gone.insert(epoch).inserted { effects.notes.append(.beginsEmpty(epoch)) }
             ask(.command(.adopt(epoch, shardCount: map.shardCount)), .upkeep, now)
         }
     }
@@ -478,7 +484,7 @@ public struct MoveDriver: Sendable {
             case _ where row.move != nil: break
             // So that a try of the overruled target that comes late finds the epoch used up.
             case .serving where max(record.epoch, record.rejectedEpoch) < row.epoch: commands.append(.thaw(shard))
-            case .gone where record.epoch < row.epoch && gone.insert(shard).inserted:
+            case .gone where record.epoch < row.epoch && !row.isBlank && gone.insert(shard).inserted:
                 effects.notes.append(.goneFromHere(shard))
             default: break
             }
@@ -502,7 +508,8 @@ public struct MoveDriver: Sendable {
     }
 
     private mutating func wakeMoves(_ now: Milliseconds) {
-        let due = moves.filter { $0.value.move.wakeAt(standing.membership).map { $0 <= now } ?? false }.keys
+        let due = moves.filter { hasOtherMembers || $0.value.move.wakeAt(standing.membership) ?? .max <= now }.keys
+        hasOtherMembers = false
         for shard in due.sorted(by: { ($0.shard, $0.epoch) < ($1.shard, $1.epoch) }) {
             guard var running = moves[shard] else { continue }
             let step = running.move.woken(standing.membership, now: now)

@@ -20,4 +20,6 @@ package enum MovePlant: Sendable {
     case freezesFirst
     /// A target that comes back serves on what the map has overruled.
     case servesOverruled
+    /// A source that has removed its copy doesn't begin anew when force gives it the shard back.
+    case staysGone
 }

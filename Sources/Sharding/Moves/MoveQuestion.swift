@@ -126,12 +126,14 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
     case overruled(ShardEpoch, by: GroupID)
     /// The map gives this group a shard that it has handed over.
     case goneFromHere(ShardEpoch)
+    /// The same, and an operator has accepted that it is lost.
+    case beginsEmpty(ShardEpoch)
     case notAtSource(ShardEpoch, GroupID, MoveAnswer.Failure)
     case noSnapshot(ReplicaID, MoveAnswer.Failure)
 
     public var isError: Bool {
         switch self {
-        case .foreignControllers, .overruled, .goneFromHere, .copyDiffers: true
+        case .foreignControllers, .overruled, .goneFromHere, .beginsEmpty, .copyDiffers: true
         default: false
         }
     }
@@ -156,7 +158,9 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
         case .overruled(let shard, let gid):
             "group \(gid) serves shard \(shard.shard) under epoch \(shard.epoch), and this group knows nothing of the move: it was recovered by force; the shard is frozen here"
         case .goneFromHere(let shard):
-            "the map gives shard \(shard.shard) back to this group under epoch \(shard.epoch), and its copy here was removed when its target had taken it over: nobody serves it; bring its target back, or restore it from a backup"
+            "the map gives shard \(shard.shard) back to this group under epoch \(shard.epoch), and its copy here was removed when its target had taken it over: nobody serves it; restore the cluster from a backup"
+        case .beginsEmpty(let shard):
+            "shard \(shard.shard) begins here with nothing in it under epoch \(shard.epoch): the copy here was removed when another group had taken it over, and that one was declared lost; `snapshot restore --into` brings keys back from a backup"
         case .notAtSource(let shard, let gid, let why):
             "shard \(shard.shard) can't be had from group \(gid): \(why)"
         case .noSnapshot(let member, let why): "no snapshot from node \(member): \(why)"

@@ -7,6 +7,7 @@ public struct WriteBrake: Sendable {
     private var allowances: [ShardID: Allowance] = [:]
     /// Of shards that have no allowance yet.
     private var curbs: [ShardID: WriteCurb] = [:]
+    package var curbLimits = CurbLimits()
     /// When the next round of each copy was begun, to know how long one takes.
     private var rounds: [ShardID: Milliseconds] = [:]
 
@@ -94,7 +95,7 @@ public struct WriteBrake: Sendable {
     /// - Parameter size: of the shard, in bytes.
     public mutating func curb(_ shard: ShardID, of size: UInt64, exportedSince since: Milliseconds, now: Milliseconds) {
         guard !slows(shard), leaving.contains(shard) else { return }
-        var curb = curbs[shard].flatMap { $0.until > now ? $0 : nil } ?? WriteCurb(size: size, now: now)
+        var curb = curbs[shard].flatMap { $0.until > now ? $0 : nil } ?? WriteCurb(size: size, curbLimits, now: now)
         curb.until = max(curb.until, now + min(Self.curbLastsMax, Self.allowanceLasts + 8 * (now - min(now, since))))
         curbs[shard] = curb
     }
@@ -120,7 +121,7 @@ public struct WriteBrake: Sendable {
         allowances[shard]?.until = now + Self.allowanceLasts
     }
 
-    func slows(_ shard: ShardID) -> Bool { allowances[shard] != nil }
+    package func slows(_ shard: ShardID) -> Bool { allowances[shard] != nil }
 
     /// - Parameter bytes: `nil`: as many as come.
     package mutating func allow(_ bytes: UInt64?, to shard: ShardID, now: Milliseconds) {

@@ -18,6 +18,8 @@ struct Administrator {
     var actions = 0
     /// The last move that it has set out to end by force.
     var forces: ShardEpoch?
+    /// It has set out to give a group up.
+    var givesUp = false
 
     mutating func ended(_ result: Result<ShardMap, CallFailure>) {
         isCalling = false
@@ -35,16 +37,17 @@ struct Administrator {
 
 extension World {
     mutating func administrate() throws {
-        queue.schedule(
-            .administrator,
-            at: now + (administrator.isJoined && lostTarget == nil ? delay(knobs.administratorPace) : 40))
+        let isUrgent = !administrator.isJoined || lostTarget != nil || lostGroup != nil
+        queue.schedule(.administrator, at: now + (isUrgent ? 40 : delay(knobs.administratorPace)))
         guard !administrator.isCalling else { return }
         // What it was about may wait for that very move.
         if let move = lostTarget?.move, administrator.forces != move {
             (administrator.command, administrator.forces) = (nil, move)
         }
+        if lostGroup != nil, !administrator.givesUp { administrator.command = nil }
         if administrator.command == nil {
             guard let command = nextCommand() else { return }
+            if case .giveUp = command { administrator.givesUp = true }
             var id: [UInt8] = []
             withUnsafeBytes(of: random.next()) { id += $0 }
             administrator.command = command.encoded(requestID: id)
@@ -61,6 +64,7 @@ extension World {
         case .leave(let gids): "leave " + gids.map(\.description).joined(separator: ", ")
         case .move(let shard, let gid): "move shard \(shard) to group \(gid)"
         case .abort(let shard, let isForced): "abort the move of shard \(shard)" + (isForced ? " by force" : "")
+        case .giveUp(let gid): "give group \(gid) up"
         case .pin(let shard, let gid): "pin shard \(shard)" + (gid.map { " to group \($0)" } ?? "")
         case .unpin(let shards): "unpin " + shards.map { "shard \($0)" }.joined(separator: ", ")
         case .weigh(let weights):
@@ -86,6 +90,7 @@ extension World {
     private mutating func nextCommand() -> ControllerCommand? {
         guard administrator.isJoined else { return join(administrator.founders) }
         if let lostTarget { return .abort(shard: lostTarget.move.shard, isForced: true) }
+        if let lostGroup { return .giveUp(lostGroup) }
         guard !isHealed, administrator.actions < options.actionsMax, let map = administrator.map else { return nil }
         administrator.actions += 1
         if options.scenario != nil {

@@ -23,6 +23,8 @@ struct ClusterHistory {
         var outcome = Outcome.open
         /// A group has executed it, with this answer, and some replica had applied it by this moment.
         var executed: (outcome: ObservedOperation.Outcome, at: UInt64)?
+        /// What its client hears may be the word of a group that was lost since.
+        var mayBeLost = false
         var isExecuted: Bool { executed != nil }
     }
 
@@ -41,6 +43,12 @@ struct ClusterHistory {
     /// The numbers of operations that were sent, by every stamp that they were sent with.
     var writes: [Stamp: Int] = [:]
 
+    /// A write was lost with its group. It has happened all the same, and an attempt of it may be executed again.
+    mutating func forgetExecution(of id: Int) {
+        operations.append(operations[id])
+        (operations[id].executed, operations[id].mayBeLost) = (nil, true)
+    }
+
     /// Of one key, without what has done nothing.
     ///
     /// What its client doesn't know, the observer does: a write of unknown outcome that no replica has applied took no
@@ -52,7 +60,7 @@ struct ClusterHistory {
             guard operation.key == key else { return nil }
             var ended = operation.ended
             let outcome: ObservedOperation.Outcome
-            switch operation.outcome {
+            switch operation.mayBeLost ? .unknown : operation.outcome {
             case .failed: return nil
             case .open, .unknown:
                 guard let executed = operation.executed else { return nil }

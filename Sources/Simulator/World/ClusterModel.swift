@@ -11,6 +11,17 @@ struct ClusterModel {
         case served(by: GroupID, epoch: UInt64)
         /// On its way to a group, under the epoch of its move; nobody serves it.
         case frozen(at: GroupID, move: ShardEpoch, to: GroupID)
+        /// With all disks of the group that served it under this epoch.
+        case lost(epoch: UInt64)
+    }
+
+    /// What a shard has at one moment.
+    private struct Copy {
+        var values: [[UInt8]: KeyModel.Held] = [:]
+        var versions: [[UInt8]: (version: UInt64, isWritten: Bool)] = [:]
+        var time: UInt64?
+        /// Writes that had been executed, in any shard.
+        var executions = 0
     }
 
     let shardCount: Int
@@ -32,7 +43,12 @@ struct ClusterModel {
     /// The freezes by which groups have done so.
     private var givenUp: [GroupID: Set<ShardEpoch>] = [:]
     private var collected: Set<ShardEpoch> = []
-    private var executed: [ClusterHistory.Stamp: GroupReply] = [:]
+    /// What was frozen for a move, as long as its source has it.
+    private var copies: [ShardEpoch: Copy] = [:]
+    /// Moves whose activation was lost with their target.
+    private var undone: Set<ShardEpoch> = []
+    private var executed: [ClusterHistory.Stamp: (reply: GroupReply, shard: ShardID, number: Int)] = [:]
+    private var executions = 0
 
     init(shardCount: Int) { self.shardCount = shardCount }
 
@@ -55,6 +71,8 @@ struct ClusterModel {
         case collected(ShardEpoch, by: GroupID)
         /// Keys have gone, whoever had written them.
         case cleared([[UInt8]])
+        /// A shard is served again as it was earlier, or empty: these writes were lost.
+        case setBack(ShardID, [ClusterHistory.Stamp])
         case objection(String)
     }
 
@@ -103,6 +121,7 @@ struct ClusterModel {
     private mutating func clear(
         _ shard: ShardID, from last: [UInt8], through: [UInt8]?, _ index: LogIndex, _ gid: GroupID
     ) -> Finding {
+        if mayServeOverruled(shard, at: gid) { return .nothing }
         guard case .served(gid, _)? = places[shard] else {
             return .objection("entry \(index) of group \(gid) clears shard \(shard), which is \(describe(shard))")
         }
@@ -123,11 +142,13 @@ struct ClusterModel {
     ) -> Finding {
         let key = steps[0].key
         let shard = Slot.shard(of: key, shardCount: shardCount)
+        // It was in the log when the group was lost.
+        if mayServeOverruled(shard, at: gid) { return .nothing }
         guard case .served(gid, _)? = places[shard] else {
             return .objection(
                 "entry \(index) of group \(gid) takes a write of shard \(shard), which is \(describe(shard))")
         }
-        if let first = executed[write] {
+        if let first = executed[write]?.reply {
             guard first != reply else { return .repeated }
             return .objection("entry \(index) answers \(reply) to a write that was answered \(first)")
         }
@@ -144,7 +165,8 @@ struct ClusterModel {
             times[shard] = time
         }
         if let objection = checkVersions(of: steps, reply, index) { return objection }
-        executed[write] = reply
+        executions += 1
+        executed[write] = (reply, shard, executions)
         return .executed(write, answered)
     }
 
@@ -205,10 +227,19 @@ struct ClusterModel {
         case nil:
             places[shard.shard] = .served(by: gid, epoch: shard.epoch)
             return .nothing
+        case .lost(let epoch)? where shard.epoch > epoch: return serve(shard, at: gid, from: Copy())
+        // Only what nobody has any more, and nobody will bring home.
+        case .frozen(_, let move, _)?
+        where shard.epoch > move.epoch && copies[move] == nil && (forced.contains(move) || rejected.contains(move)):
+            return serve(shard, at: gid, from: Copy())
         // Again: it changes nothing.
         case .served(gid, _)?, .frozen(gid, _, _)?: return .nothing
-        case .served?, .frozen?:
-            if activated.contains(where: { $0.key.shard == shard.shard }) { return .nothing }
+        case .served?, .frozen?, .lost?:
+            // Late, from a group that has handed it on since.
+            if sources.contains(where: { $0.key.shard == shard.shard && $0.key.epoch > shard.epoch && $0.value == gid })
+            {
+                return .nothing
+            }
             return .objection("group \(gid) adopts \(shard), which is \(describe(shard.shard))")
         }
     }
@@ -226,6 +257,7 @@ struct ClusterModel {
         case .served(gid, let epoch)? where epoch < shard.epoch:
             places[shard.shard] = .frozen(at: gid, move: shard, to: target)
             sources[shard] = gid
+            copies[shard] = copy(of: shard.shard)
             return .frozen(shard)
         default: return .objection("group \(gid) freezes \(shard), which is \(describe(shard.shard))")
         }
@@ -259,7 +291,8 @@ struct ClusterModel {
         guard let source = sources[shard], isFrozen(shard) || activated[shard] != nil else { return false }
         if rejected.contains(shard) { return true }
         places[shard.shard] = .frozen(at: source, move: shard, to: target)
-        (activated[shard], overruled[shard]) = (nil, target)
+        if activated.removeValue(forKey: shard) != nil { undone.insert(shard) }
+        overruled[shard] = target
         lingering.insert(shard)
         return true
     }
@@ -279,9 +312,11 @@ struct ClusterModel {
 
     /// Of what is frozen only by force, and under an epoch that overrules the move's.
     private mutating func thaw(_ shard: ShardEpoch, _ gid: GroupID) -> Finding {
-        if case .frozen(gid, let move, _)? = places[shard.shard], forced.contains(move), move.epoch < shard.epoch {
+        if case .frozen(gid, let move, _)? = places[shard.shard], forced.contains(move), move.epoch < shard.epoch,
+            let copy = copies[move]
+        {
             rejected.insert(move)
-            places[shard.shard] = .served(by: gid, epoch: shard.epoch)
+            return serve(shard, at: gid, from: copy)
         }
         guard case .served(gid, let epoch)? = places[shard.shard] else {
             return .objection("group \(gid) serves \(shard) by the map's word, which is \(describe(shard.shard))")
@@ -303,6 +338,9 @@ struct ClusterModel {
     }
 
     private mutating func collect(_ shard: ShardEpoch, _ gid: GroupID) -> Finding {
+        copies[shard] = nil
+        // It was asked for before the target was lost.
+        if undone.contains(shard) { return .nothing }
         guard let target = activated[shard] else {
             return .objection("group \(gid) removes its copy of \(shard), which nobody has activated")
         }
@@ -310,9 +348,49 @@ struct ClusterModel {
         return .collected(shard, by: target)
     }
 
+    // MARK: - Losses
+
+    /// All disks of a group are lost.
+    ///
+    /// - Parameter arriving: the map's moves into it.
+    mutating func lose(_ gid: GroupID, arriving: [ShardEpoch]) {
+        forced.formUnion(arriving)
+        for move in arriving {
+            guard activated.removeValue(forKey: move) != nil, let source = sources[move] else { continue }
+            undone.insert(move)
+            places[move.shard] = .frozen(at: source, move: move, to: gid)
+        }
+        for case (let shard, .served(gid, let epoch)) in places { places[shard] = .lost(epoch: epoch) }
+        copies = copies.filter { sources[$0.key] != gid }
+        overruled = overruled.filter { $0.value != gid }
+        givenUp[gid] = nil
+    }
+
+    private func holds(_ shard: ShardID, _ key: [UInt8]) -> Bool {
+        Slot.shard(of: key, shardCount: shardCount) == shard
+    }
+
+    private func copy(of shard: ShardID) -> Copy {
+        Copy(
+            values: values.filter { holds(shard, $0.key) }, versions: versions.filter { holds(shard, $0.key) },
+            time: times[shard], executions: executions)
+    }
+
+    /// Whatever has happened in the shard since the copy was made counts no more.
+    private mutating func serve(_ shard: ShardEpoch, at gid: GroupID, from copy: Copy) -> Finding {
+        places[shard.shard] = .served(by: gid, epoch: shard.epoch)
+        values = values.filter { !holds(shard.shard, $0.key) }.merging(copy.values) { $1 }
+        versions = versions.filter { !holds(shard.shard, $0.key) }.merging(copy.versions) { $1 }
+        times[shard.shard] = copy.time
+        let lost = executed.filter { $0.value.shard == shard.shard && $0.value.number > copy.executions }.keys
+        for write in lost { executed[write] = nil }
+        return .setBack(shard.shard, Array(lost))
+    }
+
     private func describe(_ shard: ShardID) -> String {
         switch places[shard] {
         case nil: "nobody's"
+        case .lost?: "lost"
         case .served(let gid, let epoch)?: "served by group \(gid) under epoch \(epoch)"
         case .frozen(let gid, let move, let target)?:
             "frozen at group \(gid) for group \(target) under epoch \(move.epoch)"

@@ -32,12 +32,15 @@ struct Knobs {
     let changesBytesMax: Int
     /// When a target has so little left to copy that it freezes.
     let copying: CopyLimits
+    let curbing: CurbLimits
     /// How long a move may come no further before it is ended.
     let movePatience: UInt64
     /// How much longer values are than they need to be.
     let padding: Int
     /// Requests that wait in a client for one of its streams, at most.
     let streamQueueMax: Int
+    /// Groups are lost for good with what they have acknowledged.
+    let losesData: Bool
 
     init(_ random: inout SplitMix64, _ options: World.Options) {
         func pick<Value>(_ values: [Value]) -> Value { values[Int.random(in: values.indices, using: &random)] }
@@ -80,10 +83,12 @@ struct Knobs {
         changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)
+        curbing = CurbLimits(freeBytesMin: left, rateMin: isHot ? 20_000 : 500)
         padding = pick(isHot ? [0, 60, 500] : [0, 0, 0, 500])
         streamQueueMax = pick([2, 1_000])
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])
         movePatience = pick([2_000, 20_000, 600_000])
+        losesData = !isHot && ahead.next() % 4 == 0
     }
 
     /// Replicas of a data group.

@@ -82,6 +82,8 @@ extension World {
         var from: Int
         var fromLife: UInt64
         var to: Int
+        /// Of the group, which may be founded anew meanwhile.
+        var identity: [UInt8]
         var header: SnapshotHeader
         var contents: [[(key: [UInt8], value: [UInt8])]]
     }

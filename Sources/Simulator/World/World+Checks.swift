@@ -218,6 +218,7 @@ extension World {
                 activated.append((shard, activation))
             case .collected(let shard, let target): try checkCollected(shard, by: target, node)
             case .cleared(let names): noteCleared(names, by: entry.payload)
+            case .setBack(let shard, let lost): try noteSetback(of: shard, lost: lost)
             case .objection(let sentence): try violate("\(nodes[node].name): \(sentence)")
             case .executed(let stamp, let answered):
                 report.executed += 1
@@ -284,6 +285,7 @@ extension World {
         report.maps += 1
         maps.append(map)
         note(nil, "map \(map.number)")
+        giveLostTargetUp(by: map)
     }
 
     /// At most one group serves a shard under an epoch.
@@ -301,7 +303,7 @@ extension World {
     // MARK: - The end
 
     mutating func checkLeaders() throws {
-        for group in groups.map(\.gid) where leader(of: group) == nil {
+        for group in groups.map(\.gid) where leader(of: group) == nil && group != absentTarget {
             try violate(
                 "group \(group) has no leader \(options.healingTime / 2) ms after everything healed")
         }

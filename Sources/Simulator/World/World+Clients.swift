@@ -172,15 +172,24 @@ extension World {
             let gone = names(subject).filter(cleared.contains)
             guard !gone.isEmpty else { continue }
             // It removes them whether they had ended or not.
-            let steps = gone.map { KeyStep(subject < knobs.keys ? [] : $0, .set(value: [], .until(0))) }
-            let answers = [KeyAnswer](repeating: .done(true), count: steps.count)
-            var operation = ClusterHistory.Operation(
-                key: subject, client: 0, call: .transact(KvTransaction(steps)), began: clearsBegan[command] ?? 0)
-            operation.ended = takeNumber()
-            operation.outcome = .transacted(answers, time: 0, isCarriedOut: true)
-            operation.executed = (.transacted(answers, time: 0), operation.ended)
-            history.operations.append(operation)
+            noteWritten(subject, gone, began: clearsBegan[command] ?? 0)
         }
+    }
+
+    /// No client has done it, and yet these keys have what the model says from now on.
+    mutating func noteWritten(_ subject: Int, _ names: [[UInt8]], began: UInt64) {
+        let steps = names.map { name in
+            let held = model.values[name] ?? KeyModel.Held(value: [], end: 0)
+            let lifetime = held.end.map(KeyLifetime.until) ?? .endless
+            return KeyStep(subject < knobs.keys ? [] : name, .set(value: held.value, lifetime))
+        }
+        let answers = [KeyAnswer](repeating: .done(true), count: steps.count)
+        var operation = ClusterHistory.Operation(
+            key: subject, client: 0, call: .transact(KvTransaction(steps)), began: began)
+        operation.ended = takeNumber()
+        operation.outcome = .transacted(answers, time: 0, isCarriedOut: true)
+        operation.executed = (.transacted(answers, time: 0), operation.ended)
+        history.operations.append(operation)
     }
 
     /// The program is gone; what it had asked for may still happen.
@@ -387,6 +396,7 @@ extension World {
 
     /// Whoever hears that a write is done may rely on it: a replica has written it, with this answer, or one will.
     mutating func checkExecuted(_ id: Int, as answer: ObservedOperation.Outcome) throws {
+        guard !history.operations[id].mayBeLost else { return }
         guard let executed = history.operations[id].executed else { return promised[id] = answer }
         if executed.outcome != answer {
             try violate("write #\(id) was executed as \(executed.outcome), and its client hears \(answer)")

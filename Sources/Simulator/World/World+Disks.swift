@@ -72,6 +72,13 @@ extension World {
             through = try cursor.next { key, _ in bigEndianNumber(key) ?? 0 } ?? 0
             through = max(through, try GroupStorageRows.load(layout, in: view).base.index)
         }
+        try wipe(node)
+        groups[nodes[node].group].ailing = WorldGroup.Ailing(node: node, lostThrough: through)
+        queue.schedule(.restart(node: node), at: now + delay(500))
+    }
+
+    /// The process is gone, and all that its disk had.
+    mutating func wipe(_ node: Int) throws {
         breakStreams(to: node)
         nodes[node].forget()
         try nodes[node].disk.replace()
@@ -79,8 +86,6 @@ extension World {
         nodes[node].directory = WorldNode.Directory()
         nodes[node].layout = nil
         nodes[node].fullUntil = 0
-        groups[nodes[node].group].ailing = WorldGroup.Ailing(node: node, lostThrough: through)
-        queue.schedule(.restart(node: node), at: now + delay(500))
     }
 
     /// The operator looks at the logs and now and then reads through a disk, replaces what is damaged, and has the group

@@ -33,7 +33,9 @@ extension World {
             case .write, .transact:
                 switch nodes[node].desks.admit(request, of: asked.payloadBytes, to: shard(of: request), now: now) {
                 case .taken: write(request, on: node)
-                case .waits: setAlarmForBraked(node)
+                case .waits:
+                    if !nodes[node].desks.source.brake.slows(shard(of: request)) { report.curbed += 1 }
+                    setAlarmForBraked(node)
                 case .busy: refuseSlowed(request)
                 }
             case .closeSession(let shard, let token):

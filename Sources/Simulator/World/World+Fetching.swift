@@ -3,7 +3,7 @@ internal import Keyspace
 internal import RaftLog
 internal import Sharding
 
-/// A shard on its way to a disk. It is lost with the process.
+/// A shard on its way to a disk. Only its rows outlive the process.
 struct Incoming {
     let call: StageCall
     let then: PeerContinuation
@@ -15,6 +15,8 @@ struct Incoming {
     /// What the present source has.
     var offer: ExportOffer?
     var rows: [FamilyRow] = []
+    /// They are of an earlier process, and no source has been asked about them yet.
+    var isInherited = false
     /// When the plan is woken; 0: it isn't to be.
     var alarm: UInt64 = 0
 
@@ -35,6 +37,13 @@ extension World {
 
     mutating func fetch(_ incoming: Incoming, on node: Int) throws {
         let number = takeNumber()
+        var incoming = incoming
+        if incoming.keptFor == nil,
+            let left = nodes[node].directory.leftovers.removeValue(forKey: incoming.call.order.shard)
+        {
+            incoming.plan.resume(left.manifests) { _ in UInt64(left.rows.count) }
+            (incoming.rows, incoming.isInherited) = (left.rows, true)
+        }
         nodes[node].desks.incoming[number] = incoming
         try plan(number, on: node) { [now = self.now] in $0.begin(now: now) }
     }
@@ -70,6 +79,8 @@ extension World {
         case .open(let turn, let address): open(address, turn, of: number, incoming, on: node)
         case .arrange(_, let keeping):
             if keeping.isEmpty { nodes[node].desks.incoming[number]?.rows = [] }
+            if incoming.isInherited, !keeping.isEmpty { report.inherited += 1 }
+            nodes[node].desks.incoming[number]?.isInherited = false
         case .read(let part):
             if part.offset > 0 { report.resumed += 1 }
             read(part, of: number, on: node)

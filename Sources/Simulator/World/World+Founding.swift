@@ -43,20 +43,22 @@ extension World {
                     group: gid, id: ReplicaID(UInt64(replica)), address: "\(name):1",
                     incarnation: Incarnation(high: random.next(), low: random.next()), name: name, disk: disk))
         }
-        let members = group.nodes.prefix(founders).map { node in
+        groups.append(group)
+        foundAnew(gid)
+    }
+
+    /// Its founders have empty directories, and are started.
+    mutating func foundAnew(_ gid: GroupID) {
+        let founders = groups[gid].nodes.prefix(groups[gid].founders)
+        let members = founders.map { node in
             Member(
                 id: nodes[node].id, address: nodes[node].address, incarnation: nodes[node].incarnation, standing: .voter
             )
         }
         let clusterID = gid == .controller ? [] : groups[.controller].identity
-        let record = BootstrapRecord(
-            clusterID: clusterID, gid: gid, membership: Membership(members: Array(members)))
-        group.identity = record.hash
-        group.record = record
-        groups.append(group)
-        for node in group.nodes.prefix(founders) {
-            queue.schedule(.restart(node: node), at: delay(200))
-        }
+        let record = BootstrapRecord(clusterID: clusterID, gid: gid, membership: Membership(members: members))
+        (groups[gid].identity, groups[gid].record) = (record.hash, record)
+        for node in founders { queue.schedule(.restart(node: node), at: now + delay(200)) }
     }
 
     /// What a node's clock shows.

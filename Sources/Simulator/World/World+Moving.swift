@@ -59,6 +59,7 @@ extension World {
         if let map = effects.map {
             note(node, "hears of map \(map.number)")
             nodes[node].map = map
+            nodes[node].desks.source.brake.leaving = map.leaving(nodes[node].group)
             handedOver(map, node)
         }
         for text in effects.notes { note(node, "\(text)") }
@@ -122,11 +123,13 @@ extension World {
         case .leader(_, let addresses):
             try askWhoLeads(addresses, by: node) { world, leader in try hear(&world, .leader(leader)) }
         case .prepare(let shard, let source, let pace):
+            mayLoseData(of: shard)
             try askSource(.prepare(shard, for: group.gid, pace), source, by: node, hear)
         case .freeze(let shard, let index, let source):
             try askSource(.freeze(shard, for: group.gid, after: index), source, by: node, hear)
         case .collect(let shard, let decision, let source):
             losses.collects(shard)
+            mayLoseData(of: shard)
             try askSource(.collect(shard, decision), source, by: node, hear)
         case .handOver(let shard, let source):
             guard let leader = source.leader, let to = nodesByAddress[leader] else { return try hear(&self, .done) }

@@ -278,6 +278,12 @@ extension World {
             file.offer.count = file.rows.count
             nodes[node].desks.source.learn(
                 try SourceCall.Sight(shard, exportedAs: hash.description, in: reader), of: shard)
+            // Where there is one shard, nobody else uses the node.
+            if knobs.shardCount == 1, try reader.frozen(shard) == nil {
+                let size = UInt64(file.rows.reduce(0) { $0 + $1.key.count + $1.value.count })
+                nodes[node].desks.source.brake.curbLimits = knobs.curbing
+                nodes[node].desks.source.brake.curb(shard.shard, of: size, exportedSince: now, now: now)
+            }
         }
         nodes[node].desks.files[id] = file
         nodes[node].desks.exports.made(id, now: now)

@@ -82,6 +82,14 @@ extension World.Plant: PlantedBug {
             PlantDescription(
                 "a target that comes back after its move was ended by force serves on", "decision 0028",
                 ["which is not its own"])
+        case .staysGone:
+            PlantDescription(
+                "a source that has removed its copy doesn't begin anew when force gives it the shard back",
+                "ours, of December 2026; decision 0055", ["and the logs don't", "is still on its way"])
+        case .givenUpTargetStays:
+            PlantDescription(
+                "a group that is given up keeps what is on its way there", "ours, of December 2026; decision 0055",
+                ["and the logs don't", "is still on its way"])
         case .servesByOldMap:
             PlantDescription(
                 "a group answers reads of what its old map gives it", "MIT 6.5840, lab 5B",

@@ -163,11 +163,13 @@ extension World {
         queue.schedule(
             .snapshotArrives(
                 SnapshotParcel(
-                    from: node, fromLife: nodes[node].life, to: members[target], header: header, contents: contents)),
+                    from: node, fromLife: nodes[node].life, to: members[target],
+                    identity: groups[nodes[node].group].identity, header: header, contents: contents)),
             at: arrival)
     }
 
     mutating func snapshotArrives(_ parcel: SnapshotParcel) throws {
+        guard parcel.identity == groups[nodes[parcel.to].group].identity else { return }
         let position = parcel.header.applied.position
         let isFull = nodes[parcel.to].fullUntil > now
         if isFull { note(parcel.to, "no room for a snapshot") }

@@ -85,6 +85,8 @@ final class WorldNode {
     struct Directory {
         var cluster: [UInt8] = []
         var hasJoined = false
+        /// What an earlier process was fetching.
+        var leftovers: [ShardEpoch: (manifests: [FamilyManifest], rows: [FamilyRow])] = [:]
     }
 
     enum Waiter {
@@ -136,6 +138,9 @@ final class WorldNode {
 
     /// The process is gone, with all that it knew.
     func forget() {
+        for incoming in desks.incoming.values where incoming.keptFor == nil && !incoming.rows.isEmpty {
+            directory.leftovers[incoming.call.order.shard] = (incoming.plan.manifests, incoming.rows)
+        }
         core = nil
         coreAlarm = 0
         membersSeen = 0

@@ -2,6 +2,7 @@ import Client
 import CommandSupport
 import FoundationEssentials
 internal import Keyspace
+internal import Sharding
 
 /// A verb that changes the shard map, and tells what has come of it.
 protocol ControllerChange { var cluster: ClusterOptions { get } }
@@ -13,20 +14,30 @@ extension ControllerVerb.GiveUp: ControllerChange {}
 extension ControllerChange {
     /// - Parameter told: what people hear of it besides the config's number, if anything.
     func change(
-        _ body: (ControllerClient) async throws(ClientError) -> HeldMap, told: (HeldMap) -> String = { _ in "" }
+        _ body: (ControllerClient) async throws(ClientError) -> HeldMap, told: (HeldMap) async -> String = { _ in "" }
     ) async throws {
         let client = cluster.makeController()
         let config = try await report { () throws(ClientError) in try await body(client) }
         if cluster.format == .json {
             try confirmJSON(ConfigOutput(config))
         } else {
-            let words = told(config)
+            let words = await told(config)
             try StandardOutput.confirm("OK, config \(config.map.number)\(words.isEmpty ? "" : "; \(words)")")
             noteHold(config)
             let moves = config.map.moves
             if !moves.isEmpty { note("\(moves.count) shards are on the move; `query` shows them") }
         }
     }
+}
+
+/// Says which shards the last change has taken from a target that had served them; empty: none, or the controller doesn't say.
+func setbacks(in config: HeldMap, _ client: ControllerClient) async -> String {
+    guard config.map.number > 0, let before = try? await client.query(config.map.number - 1) else { return "" }
+    return config.map.changes(since: before.map).compactMap { change in
+        guard case .shards(let shards, .goesBack(let gid)) = change else { return nil }
+        return "shards \(shards.map(\.description).joined(separator: ", ")): back at group \(gid) as they were frozen "
+            + "there, or empty if its log says that it had removed them"
+    }.joined(separator: "; ")
 }
 
 /// Says that moves wait, if they do.

@@ -85,15 +85,16 @@ struct ControllerVerb: AsyncParsableCommand {
         @Argument(help: "Where to; not with --abort and --force-abort.") var gid: GroupID?
         @Flag(help: "End the shard's move before its target has taken it over.") var abort = false
         @Flag(help: "End the shard's move although its target is lost for good.") var forceAbort = false
-        @Flag(help: "Say that what the target has acknowledged since it took the shard over is lost.")
+        @Flag(help: "Say that what only the target has is lost: all of the shard, if the source has removed its copy.")
         var acceptLoss = false
 
         func validate() throws {
             if abort && forceAbort { throw ValidationError("Give --abort or --force-abort, not both.") }
             if forceAbort && !acceptLoss {
                 throw ValidationError(
-                    "If the target has taken shard \(shard) over, what it has acknowledged since would be lost; say so with "
-                        + "--accept-loss, or end the move with --abort.")
+                    "If the target has taken shard \(shard) over, what it has acknowledged since would be lost, and all "
+                        + "of the shard if the source has removed its copy; say so with --accept-loss, or end the move with --abort."
+                )
             }
             if acceptLoss && !forceAbort { throw ValidationError("--accept-loss goes with --force-abort.") }
             if gid != nil && (abort || forceAbort) {
@@ -117,6 +118,8 @@ struct ControllerVerb: AsyncParsableCommand {
             try await change { (client) throws(ClientError) in
                 try await client.abortMove(of: shard, acceptsLoss: forceAbort)
             } told: { config in
+                let back = forceAbort ? await setbacks(in: config, cluster.makeController()) : ""
+                guard back.isEmpty else { return back }
                 guard let move = config.map.row(shard)?.move else { return "shard \(shard): it stays where it is" }
                 return "shard \(shard): the move to group \(move.to) is being aborted"
             }
@@ -131,7 +134,8 @@ struct ControllerVerb: AsyncParsableCommand {
                 A group whose nodes were all started with new directories serves nothing, because what was acknowledged \
                 before is gone. Restore the cluster from a backup (`snapshot restore`) to have the data again. This gives \
                 it up: every key of the group's shards is lost for good. What is on the move from the group ends where its \
-                newest copy is: at the target, if it has activated it, and else here, with nothing in it.
+                newest copy is: at the target, if it has activated it, and else here, with nothing in it. What is \
+                on its way to the group stays with its source, as by `move --force-abort`.
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var gid: GroupID
@@ -152,9 +156,12 @@ struct ControllerVerb: AsyncParsableCommand {
                 let own = map.shardIDs.filter { map[$0].gid == gid }
                 let undecided = own.filter { map[$0].move?.from == GroupID.none }
                 let lost = own.filter { map[$0].isBlank && map[$0].move == nil }
-                return [("lost", lost), ("lost unless their targets have them", undecided)].filter { !$0.1.isEmpty }
-                    .map { "shards \($0.1.map(\.description).joined(separator: ", ")): \($0.0)" }.joined(
-                        separator: "; ")
+                let named = [("lost", lost), ("lost unless their targets have them", undecided)].filter {
+                    !$0.1.isEmpty
+                }
+                .map { "shards \($0.1.map(\.description).joined(separator: ", ")): \($0.0)" }
+                let back = await setbacks(in: config, cluster.makeController())
+                return (named + [back]).filter { !$0.isEmpty }.joined(separator: "; ")
             }
         }
     }

@@ -94,6 +94,7 @@ extension MapChange.ShardEvent {
         case .isToStay(let gid): "to stay at group \(gid)"
         case .wasRejected(let gid): "rejected by group \(gid)"
         case .stays(let gid): "stays at group \(gid)"
+        case .goesBack(let gid): "goes back to group \(gid), as it was frozen there, or empty if that copy was removed"
         case .belongsToNobody: "belongs to no group"
         case .pinned(let gid): "pinned to group \(gid)"
         case .unpinned: "no longer pinned"

@@ -1,0 +1,96 @@
+extension World {
+    /// What a run found.
+    public struct Report: Sendable, Codable {
+        public var seed: UInt64
+        public var violation: String?
+        public var events: UInt64 = 0
+        public var virtualTime: UInt64 = 0
+        public var nodes = 0
+        public var elections = 0
+        public var crashes = 0
+        public var snapshots = 0
+        /// Members added and removed.
+        public var changes = 0
+        public var maps = 0
+        /// Shards that were activated by the group that they moved to.
+        public var moves = 0
+        /// 1 if there was one.
+        public var runsWithMoves = 0
+        /// Fetches that went on where they had broken off, and copies that were refused for what had happened to them.
+        public var resumed = 0
+        /// Fetches that went on with what an earlier process had left.
+        public var inherited = 0
+        /// Writes that waited for a first copy.
+        public var curbed = 0
+        /// Copies that members got from their own group, and moves that were ended by force.
+        public var fromFellows = 0
+        public var forced = 0
+        /// Of these, those whose target had begun to decide.
+        public var overruled = 0
+        /// Groups that lost all their disks, and writes that were lost with them or by force.
+        public var groupsLost = 0
+        public var writesLost = 0
+        /// Bits that flipped on disks, and disks that were lost, for that or another reason.
+        public var bitsFlipped = 0
+        public var disksLost = 0
+        public var damaged = 0
+        /// Operations of clients, by what they heard.
+        public var answered = 0
+        public var failed = 0
+        public var unknown = 0
+        /// Requests that found too much waiting.
+        public var busy = 0
+        /// Writes that were executed.
+        public var executed = 0
+        /// Attempts that got the answer of an earlier one.
+        public var repeats = 0
+        public var sessions = 0
+        public var clientCrashes = 0
+
+        /// Counts another run in.
+        public mutating func add(_ other: Report) {
+            events += other.events
+            virtualTime += other.virtualTime
+            nodes += other.nodes
+            elections += other.elections
+            crashes += other.crashes
+            snapshots += other.snapshots
+            changes += other.changes
+            maps += other.maps
+            moves += other.moves
+            runsWithMoves += other.runsWithMoves
+            resumed += other.resumed
+            fromFellows += other.fromFellows
+            forced += other.forced
+            overruled += other.overruled
+            inherited += other.inherited
+            curbed += other.curbed
+            groupsLost += other.groupsLost
+            writesLost += other.writesLost
+            bitsFlipped += other.bitsFlipped
+            disksLost += other.disksLost
+            damaged += other.damaged
+            answered += other.answered
+            failed += other.failed
+            unknown += other.unknown
+            busy += other.busy
+            executed += other.executed
+            repeats += other.repeats
+            sessions += other.sessions
+            clientCrashes += other.clientCrashes
+        }
+
+        public var summary: String {
+            let cluster =
+                "\(virtualTime / 1_000) virtual seconds, \(nodes) nodes, \(events) events, \(elections) elections, "
+                + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
+                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed (\(inherited) after a restart), "
+                + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
+                + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
+            let clients =
+                "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
+                + "writes executed, \(repeats) repeated, \(sessions) sessions, \(clientCrashes) clients crashed"
+            return cluster + ", " + clients
+        }
+    }
+}
