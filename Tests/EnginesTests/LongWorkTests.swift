@@ -8,6 +8,24 @@ import Testing
         #expect(SliceRest.after(.seconds(1)) == .milliseconds(50))
     }
 
+    @Test func onACrowdedMachineOthersGetMore() {
+        #expect(SliceRest.after(.milliseconds(2), isCrowded: true) == .milliseconds(24))
+        #expect(SliceRest.after(.seconds(1), isCrowded: true) == .milliseconds(200))
+    }
+
+    @Test func aMachineIsCrowdedWhileLessThanOneProcessorIsIdle() {
+        var crowding = Crowding()
+        let looks = [
+            ("100.00 150.00\n", false), ("101.00 150.90\n", true), ("101.10 151.10\n", true),
+            ("102.00 152.00\n", false),
+            ("103.00 152.00\n", true), ("", false), ("104.00 0.00\n", false), ("105.00 0.00\n", false),
+        ]
+        for (uptime, isCrowded) in looks {
+            crowding.look(uptime)
+            #expect(crowding.isCrowded == isCrowded, "after \(uptime)")
+        }
+    }
+
     /// Checkpoints and backups are other names of RocksDB's tables.
     @Test func aFileLosesItsBlocksOnlyWithItsLastName() throws {
         try withTemporaryDirectory { directory in

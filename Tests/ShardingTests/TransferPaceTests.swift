@@ -84,6 +84,24 @@ import Testing
         #expect(carried >= 60 << 20 && carried <= 66 << 20)
     }
 
+    @Test(arguments: [100, 200, 400] as [UInt64]) func aLimitHoldsThoughAPieceTakesLessThanAMillisecond(
+        mebibytes: UInt64
+    ) {
+        var node = Node(pace: TransferPace(limit: mebibytes << 20))
+        let carried = node.pass(requests: 0, milliseconds: 0) >> 20
+        #expect((mebibytes * 95 / 100...mebibytes * 105 / 100).contains(carried))
+    }
+
+    @Test func aCrowdedMachineHoldsTransfersBackOnlyForOthers() {
+        var node = Node()
+        node.pace.isCrowded = true
+        #expect(node.pass(requests: 0, milliseconds: 0) > 900 << 20)
+        node.pass(requests: 1_000, milliseconds: 2)
+        #expect(node.pass(requests: 1_000, milliseconds: 2) < TransferPace.crowdedRateMax / 10 * 11)
+        node.pace.leaving = [0]
+        #expect(node.pass(requests: 1_000, milliseconds: 2) > 900 << 20)
+    }
+
     @Test func aFewRequestsDecideNothing() {
         var node = Node()
         node.pass(requests: 1_000, milliseconds: 2, isCarrying: false)

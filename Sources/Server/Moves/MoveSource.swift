@@ -33,8 +33,6 @@ final class MoveSource: Sendable {
     private static let changesBytesMax = 256 << 10
     /// Behind the freeze, where another question would take longer.
     private static let lastChangesBytesMax = 1 << 20
-    /// An export that has taken so long rests no more: its receivers give it up after ten minutes.
-    private static let restingMax: Milliseconds = 120_000
 
     private static let confusion = KvError(.internal, "the answer was of another question")
 
@@ -119,8 +117,7 @@ final class MoveSource: Sendable {
     }
 
     func hear(_ map: ShardMap) {
-        let leaving = Set(
-            map.moves.filter { $0.move.from == node.options.gid && $0.move.phase == .moving }.map(\.shard))
+        let leaving = map.leaving(node.options.gid)
         node.pacer.note(leaving: leaving)
         desk.withLock { $0.brake.leaving = leaving }
         giveTurns()
@@ -241,14 +238,14 @@ final class MoveSource: Sendable {
         defer { withExtendedLifetime(promise) {} }
         // For what is frozen somebody may be waiting.
         let (isServed, began) = (try reader.frozen(shard) == nil, HostClock.monotonic())
-        let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + Self.restingMax : 0
+        let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
         let watched = WatchedSnapshot(snapshot) { [self] (slice) throws(EngineError) in
             guard node.space.hasRoom else { throw .noSpace(place: directory) }
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
             if isServed, pace.servesOnlyLeaving {
                 desk.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
             }
-            if now < restsUntil, pace.yields { SliceRest.take(after: slice) }
+            if now < restsUntil, pace.yields { SliceRest.take(after: slice, isCrowded: pace.isCrowded) }
         }
         do throws(EngineError) {
             let manifest = try host.export(family, from: watched, formats: formats, to: "\(directory)/0")

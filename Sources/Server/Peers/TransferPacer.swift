@@ -50,8 +50,11 @@ final class TransferPacer: Sendable {
             return true
         }
         guard isDue else { return }
-        let waits = waits()
-        state.withLock { $0.pace.look(requests: waits.requests, syncs: waits.syncs, loads: waits.loads, now: now) }
+        let (waits, isCrowded) = (waits(), Crowding.isFelt)
+        state.withLock { state in
+            state.pace.look(requests: waits.requests, syncs: waits.syncs, loads: waits.loads, now: now)
+            state.pace.isCrowded = isCrowded
+        }
     }
 
     /// As it is now.
@@ -67,6 +70,7 @@ final class TransferPacer: Sendable {
     /// - Parameter hasTime: it rests between slices, while others use the node.
     func hashes(of family: FamilyID, in engine: any StorageEngine, hasTime: Bool) throws(EngineError) -> ShardHashes {
         var scan = ShardScan(family)
+        let restsUntil = hasTime ? HostClock.monotonic() + TransferPace.restingMax : 0
         while !scan.isOver {
             let start = SliceRest.threadTime
             do {
@@ -74,7 +78,9 @@ final class TransferPacer: Sendable {
                 defer { snapshot.close() }
                 try scan.readSlice(in: snapshot)
             }
-            if hasTime, pace.yields { SliceRest.take(after: SliceRest.threadTime - start) }
+            let pace = pace
+            guard pace.yields, HostClock.monotonic() < restsUntil else { continue }
+            SliceRest.take(after: SliceRest.threadTime - start, isCrowded: pace.isCrowded)
         }
         return scan.hashes
     }

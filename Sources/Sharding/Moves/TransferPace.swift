@@ -12,6 +12,10 @@ public import Telemetry
 public struct TransferPace: Sendable {
     /// Bytes a second that transfers get whatever others feel, so that they come to an end.
     public static let rateMin: UInt64 = 16 << 20
+    /// Bytes a second at most, where others use the node and the machine is crowded: they wait hardly longer, and get less done.
+    public static let crowdedRateMax: UInt64 = 128 << 20
+    /// An export or a scan that has taken so long rests no more: whoever waits for it gives up after ten minutes.
+    public static let restingMax: Milliseconds = 120_000
     /// Not looked at more often.
     public static let interval: Milliseconds = 250
     private static let quantile = 0.95
@@ -54,8 +58,9 @@ public struct TransferPace: Sendable {
     private var lookedAt: Milliseconds?
     /// Bytes since then.
     private var carried: UInt64 = 0
-    private var freeAt: Milliseconds = 0
-    private var freeByLimitAt: Milliseconds = 0
+    /// In milliseconds, of which a piece may take less than one.
+    private var freeAt = 0.0
+    private var freeByLimitAt = 0.0
     /// Bytes a second for all transfers of the node together, whatever others feel.
     private let limit: UInt64?
 
@@ -67,6 +72,9 @@ public struct TransferPace: Sendable {
 
     /// Shards that are on their way to another group.
     public var leaving: Set<ShardID> = []
+
+    /// The machine has no processor time to spare.
+    public var isCrowded = false
 
     /// Somebody used the node at the last look: files go to the disk bit by bit.
     public var isShared: Bool { requests.isWaitedFor || syncs.isWaitedFor }
@@ -108,13 +116,12 @@ public struct TransferPace: Sendable {
     /// So many bytes have gone through. How many milliseconds to wait before the next ones.
     public mutating func carry(_ bytes: UInt64, now: Milliseconds) -> Milliseconds {
         carried += bytes
-        if let limit { freeByLimitAt = max(freeByLimitAt, now) + bytes * 1000 / limit }
-        let wait = freeByLimitAt - min(freeByLimitAt, now)
-        guard let rate else {
-            freeAt = now
-            return wait
+        // A wait is of whole milliseconds, and what it has lacked or had too much is made up for.
+        func next(after last: Double, at rate: UInt64?) -> Double {
+            rate.map { max(last, Double(now) - 1) + Double(bytes) * 1000 / Double($0) } ?? 0
         }
-        freeAt = max(freeAt, now) + bytes * 1000 / rate
-        return max(wait, min(Self.waitMax, freeAt - now))
+        freeByLimitAt = next(after: freeByLimitAt, at: limit)
+        freeAt = next(after: freeAt, at: isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate)
+        return Milliseconds(max(0, freeByLimitAt - Double(now), min(Double(Self.waitMax), freeAt - Double(now))))
     }
 }
