@@ -164,7 +164,7 @@
             guard let (frames, moved) = move() else { return guardian.endReading() }
             let isLong = frames >= Self.restartFrames
             guard isLong || moved == frames else { return guardian.endReading() }
-            if isLong { approachEnd(moved, of: frames) }
+            if isLong { approachEnd(from: moved) }
             try? turns.withTurn { () throws(EngineError) in
                 if isLong {
                     guardian.endReading()
@@ -182,17 +182,18 @@
 
         /// Moves what came during each pass in the next one, as long as they get shorter: whatever is left is moved while
         /// writers wait. A pass goes no further than the oldest reader has read, so `guardian` reads anew for each.
-        private func approachEnd(_ movedBefore: Int32, of framesBefore: Int32) {
-            var (before, last, frames) = (movedBefore, Int32.max, framesBefore)
+        private func approachEnd(from moved: Int32) {
+            var (before, last) = (moved, Int32.max)
             // Who begins to read when all is moved reads past the log, and keeps nobody from beginning it anew.
-            for _ in 0..<Self.passesMax where before < frames {
+            // By the end as it is now: a pass tells of the one that it found when it began.
+            for _ in 0..<Self.passesMax where before < framesNow {
                 guard (try? nextGuardian.beginReading()) != nil else { return nextGuardian.endReading() }
                 guardian.endReading()
                 swap(&guardian, &nextGuardian)
                 guard let pass = move(isLast: true) else { return }
                 let count = pass.moved - before
                 guard count > CheckpointPace.lastStep, count < last / 4 * 3 else { return }
-                (before, last, frames) = (pass.moved, count, pass.frames)
+                (before, last) = (pass.moved, count)
             }
         }
 
