@@ -133,9 +133,10 @@ def main(arguments):
         print(f"\n{took:.0f} s, {options.jobs} side by side; the checks took {together:.0f} s, of processors {work:.0f} s{left_out}. The slowest:")
         for result in slowest:
             print(f"{result.seconds:7.1f} s, of processors {result.work:5.1f} s  {result.check.name}")
-        failed = [result.check.name for result in results if result.outcome == "failed"]
-        for name in failed:
-            print(f"FAILED  {name}")
+        for result in results:
+            if result.outcome == "failed":
+                # The beginning of what it said: a cluster tells its warnings first.
+                tell(result._replace(said="\n".join(result.said.split("\n")[:12])))
     count = {outcome: sum(result.outcome == outcome for result in results) for outcome in ("ok", "failed", "skipped")}
     if runs.left_out:
         names = ", ".join(check.name for check in runs.left_out)
