@@ -33,6 +33,11 @@ import Testing
         #expect([before] + during + [again, after] == [false, false, true, false, false])
     }
 
+    @Test func writersNeverWaitForWhatALongReaderHasKeptInTheLog() {
+        #expect(!CheckpointPace.hasCaughtUp((frames: 100_000, moved: 3_000)))
+        #expect(CheckpointPace.hasCaughtUp((frames: 100_000, moved: 99_900)))
+    }
+
     @Test func aWriterWaitsByWhatItHasWritten() {
         var pace = CheckpointPace()
         let pauses = [20_000, 20_010, 100].map { (end: Int32) in

@@ -64,6 +64,12 @@ package struct CheckpointPace: Sendable {
         }
     }
 
+    /// Whether the last step may follow a pass that has found so many pages in the log and left so many of them in the file. A reader that
+    /// has held the pass back may let go at any moment, and writers would wait for all that it had kept.
+    package static func hasCaughtUp(_ pass: (frames: Int32, moved: Int32)) -> Bool {
+        pass.frames - pass.moved <= lastStep
+    }
+
     /// What the last commit waits at most: some times as long as its pages will take to move, so that each writer is slowed and none
     /// is stopped.
     package var pause: Duration { min(Self.pauseMax, .milliseconds(5) + .microseconds(200) * Int(added)) }

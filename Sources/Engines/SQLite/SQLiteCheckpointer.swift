@@ -164,7 +164,7 @@
             guard let (frames, moved) = move() else { return guardian.endReading() }
             let isLong = frames >= Self.restartFrames
             guard isLong || moved == frames else { return guardian.endReading() }
-            if isLong { approachEnd(from: moved) }
+            if isLong, !approachEnd(from: (frames, moved)) { return guardian.endReading() }
             try? turns.withTurn { () throws(EngineError) in
                 if isLong {
                     guardian.endReading()
@@ -182,19 +182,26 @@
 
         /// Moves what came during each pass in the next one, as long as they get shorter: whatever is left is moved while
         /// writers wait. A pass goes no further than the oldest reader has read, so `guardian` reads anew for each.
-        private func approachEnd(from moved: Int32) {
-            var (before, last) = (moved, Int32.max)
+        ///
+        /// - Returns: whether the last step may follow.
+        private func approachEnd(from first: (frames: Int32, moved: Int32)) -> Bool {
+            var (pass, last) = (first, Int32.max)
             // Who begins to read when all is moved reads past the log, and keeps nobody from beginning it anew.
             // By the end as it is now: a pass tells of the one that it found when it began.
-            for _ in 0..<Self.passesMax where before < framesNow {
-                guard (try? nextGuardian.beginReading()) != nil else { return nextGuardian.endReading() }
+            for _ in 0..<Self.passesMax where pass.moved < framesNow {
+                guard (try? nextGuardian.beginReading()) != nil else {
+                    nextGuardian.endReading()
+                    break
+                }
                 guardian.endReading()
                 swap(&guardian, &nextGuardian)
-                guard let pass = move(isLast: true) else { return }
-                let count = pass.moved - before
-                guard count > CheckpointPace.lastStep, count < last / 4 * 3 else { return }
-                (before, last) = (pass.moved, count)
+                guard let next = move(isLast: true) else { return false }
+                let count = next.moved - pass.moved
+                pass = next
+                guard count > CheckpointPace.lastStep, count < last / 4 * 3 else { break }
+                last = count
             }
+            return CheckpointPace.hasCaughtUp(pass)
         }
 
         private var framesNow: Int32 {
