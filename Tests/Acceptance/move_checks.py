@@ -1,5 +1,6 @@
 """Moves under what is hardest for them: writers at full rate, a member that hangs, a disk without room."""
 
+import glob
 import os
 import random
 import re
@@ -109,6 +110,20 @@ def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
         require(cluster.contents() == keys | {"meanwhile": "written"}, "contents differ")
         wait_for("its files to go", lambda: not os.listdir(os.path.join(member.directory, "staging")))
         print(f"{resumed} bytes were not fetched again")
+
+
+@check(["mixed"])
+def members_of_three_engines_share_an_export(engine):
+    """One, unless whoever knows the source's own form has had it made before another one asks: then two."""
+    with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"}) as cluster:
+        source = cluster.query()["shards"][0]
+        cluster.put_many([(f"key{number}", random.Random(number).randbytes(50_000).hex()) for number in range(100)])
+        cluster.move(0, 201 - source)
+        wait_for("all to fetch", lambda: all(
+            any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(201 - source)))
+        for node in cluster.group(source):
+            chunks = glob.glob(os.path.join(node.directory, "staging", "out-*", "0", "0.chunk"))
+            require(len(chunks) <= 1, f"the same export was made twice: {chunks}")
 
 
 @check(["rocksdb"])

@@ -13,9 +13,30 @@ import Testing
         #expect(table.open(subject, as: 2, now: 0) == .wait(1))
         table.made(1, now: 5)
         #expect(table.open(subject, as: 3, now: 9) == .ready(1))
-        let other = ExportTable.Subject(shard: subject.shard, formats: [])
+        let other = ExportTable.Subject(shard: subject.shard, formats: subject.formats, isFrozen: true)
         #expect(table.open(other, as: 4, now: 9) == .make)
         #expect(table.has(subject) && table.has(other))
+    }
+
+    private var native: ExportTable.Subject { .init(shard: subject.shard, formats: ["native", "portable"]) }
+
+    @Test(arguments: [true, false]) func membersOfSeveralEnginesShareOneExport(nativeComesFirst: Bool) {
+        var table = ExportTable()
+        #expect(table.open(nativeComesFirst ? native : subject, as: 1, now: 0) == .make)
+        #expect(table.format(of: 1) == (nativeComesFirst ? "native" : "portable"))
+        #expect(table.open(subject, as: 2, now: 5) == .wait(1))
+        #expect(table.open(native, as: 3, now: 5) == .wait(1))
+        #expect(table.format(of: 1) == "portable")
+        table.made(1, now: 9)
+        #expect(table.open(native, as: 4, now: 9) == .ready(1))
+    }
+
+    @Test(arguments: [true, false]) func whoComesLateMakesNobodysExportBeginAgain(isMade: Bool) {
+        var table = ExportTable()
+        #expect(table.open(native, as: 1, now: 0) == .make)
+        if isMade { table.made(1, now: 0) }
+        #expect(table.open(subject, as: 2, now: isMade ? 0 : ExportTable.changingMax + 1) == .make)
+        #expect([1, 2].map(table.format) == ["native", "portable"])
     }
 
     @Test func whatIsKeptWaitsForEachMemberThatIsAwayAndTakesNobodysPlace() {

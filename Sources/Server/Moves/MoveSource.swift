@@ -216,15 +216,16 @@ final class MoveSource: Sendable {
     /// Of a shard that is on the move, from here or to here. Its header is the index of its source's log that it is as of.
     func openExport(of shard: ShardEpoch, formats: [String]) async throws -> ExportOffer {
         let isFrozen = try await view { try $0.frozen(shard) != nil }
-        let subject = ExportDesk.Subject(shard: shard, formats: formats, isFrozen: isFrozen)
-        return try await node.exports.open(subject, in: node.directory.staging) { [self] directory in
-            try node.noticingDamage { try export(shard, formats: formats, to: directory) }
+        let known = node.engine.capabilities.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
+        let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen)
+        return try await node.exports.open(subject, in: node.directory.staging) { [self] directory, wanted in
+            try node.noticingDamage { try export(shard, as: wanted, to: directory) }
         }
     }
 
     /// Writes the shard's family, if it has any rows, into `directory/0`.
     private func export(
-        _ shard: ShardEpoch, formats: [String], to directory: String
+        _ shard: ShardEpoch, as wanted: @escaping ExportDesk.Wanted, to directory: String
     ) throws -> (header: [UInt8], manifests: [FamilyManifest]) {
         guard let host = node.host else { throw node.unavailable() }
         let snapshot = try node.engine.snapshot()
@@ -239,7 +240,9 @@ final class MoveSource: Sendable {
         // For what is frozen somebody may be waiting.
         let (isServed, began) = (try reader.frozen(shard) == nil, HostClock.monotonic())
         let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
+        let format = wanted() ?? ChunkFormat.portable
         let watched = WatchedSnapshot(snapshot) { [self] (slice) throws(EngineError) in
+            guard wanted() == format else { throw .unsupported("\(format), which not all receivers know") }
             guard node.space.hasRoom else { throw .noSpace(place: directory) }
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
             if isServed, pace.servesOnlyLeaving {
@@ -248,7 +251,7 @@ final class MoveSource: Sendable {
             if now < restsUntil, pace.yields { SliceRest.take(after: slice, isCrowded: pace.isCrowded) }
         }
         do throws(EngineError) {
-            let manifest = try host.export(family, from: watched, formats: formats, to: "\(directory)/0")
+            let manifest = try host.export(family, from: watched, formats: [format], to: "\(directory)/0")
             let sight = try SourceCall.Sight(shard, exportedAs: manifest.contentHash, in: reader)
             desk.withLock { $0.learn(sight, of: shard) }
             return (bigEndianBytes(copy.through), [manifest])

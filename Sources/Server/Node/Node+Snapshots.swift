@@ -95,7 +95,7 @@ extension Node: ReplicaTransport {
             guard status.waitsFor == nil else {
                 throw KvError(.unavailable, "this node waits for a snapshot itself")
             }
-            return try await exports.open(in: directory.staging) { [self] directory in
+            return try await exports.open(in: directory.staging) { [self] directory, _ in
                 let promise = try promiseRoomForSnapshot()
                 defer { withExtendedLifetime(promise) {} }
                 let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
@@ -123,7 +123,7 @@ extension Node: ReplicaTransport {
         // Everything that was acknowledged before is applied when this returns. A leader whose quorum is gone steps down,
         // and the read is refused.
         if leads { try await read { _ in } }
-        var export = try await exports.open(in: directory.staging) { [self] directory in
+        var export = try await exports.open(in: directory.staging) { [self] directory, _ in
             let promise = try promiseRoomForCopy()
             defer { withExtendedLifetime(promise) {} }
             let made = try host.exportSnapshot(for: nil, formats: [ChunkFormat.portable], to: directory)

@@ -14,7 +14,12 @@ internal import Wire
 /// and nothing else.
 final class ExportDesk: Sendable {
     typealias Subject = ExportTable.Subject
-    typealias Make = @Sendable (_ directory: String) throws -> (header: [UInt8], manifests: [FamilyManifest])
+    /// Tells in which form a shared export is wanted now. If that changes its maker may give up: it is called again.
+    typealias Wanted = @Sendable () -> String?
+    typealias Make =
+        @Sendable (_ directory: String, _ format: @escaping Wanted) throws -> (
+            header: [UInt8], manifests: [FamilyManifest]
+        )
 
     private static let pieceBytes = 256 << 10
     /// A reader that takes nothing for so long is dropped: its export is kept as long as it reads.
@@ -88,26 +93,36 @@ final class ExportDesk: Sendable {
     func removeKept() { remove { $0.removeKept() } }
 
     private func make(_ id: UInt64, in staging: StagingArea, _ make: @escaping Make) async throws -> ExportOffer {
-        var directory: String?
-        do {
-            let place = try staging.make("out")
-            directory = place
-            let made = try await offloadLong { try make(place) }
-            state.withLock { state in
-                state.exports[id] = Export(
-                    staging: staging, directory: place, header: made.header, manifests: made.manifests)
-                state.table.made(id, now: HostClock.monotonic())
+        let wanted: Wanted = { [self] in state.withLock { $0.table.format(of: id) } }
+        // Each further round has fewer forms to choose from.
+        while true {
+            let format = wanted()
+            var directory: String?
+            let made: Result<Export, any Error>
+            do {
+                let place = try staging.make("out")
+                directory = place
+                let (header, manifests) = try await offloadLong { try make(place, wanted) }
+                made = .success(Export(staging: staging, directory: place, header: header, manifests: manifests))
+            } catch { made = .failure(error) }
+            let isOver = state.withLock { state in
+                let form = (try? made.get())?.manifests.first?.format ?? format
+                if let wanted = state.table.format(of: id), wanted != form { return false }
                 state.making[id] = nil
+                state.exports[id] = try? made.get()
+                if case .success = made {
+                    state.table.made(id, now: HostClock.monotonic())
+                } else {
+                    state.table.failed(id)
+                }
+                return true
             }
-            expire(id)
-            return ExportOffer(id: id, header: made.header, manifests: made.manifests)
-        } catch {
+            if isOver, case .success(let export) = made {
+                expire(id)
+                return ExportOffer(id: id, header: export.header, manifests: export.manifests)
+            }
             if let directory { staging.removeSoon(directory) }
-            state.withLock { state in
-                state.table.failed(id)
-                state.making[id] = nil
-            }
-            throw error
+            if isOver, case .failure(let error) = made { throw error }
         }
     }
 

@@ -19,10 +19,14 @@ public struct ExportTable: Sendable {
     public static let keptIdleMax: Milliseconds = 600_000
     private static let keptMax = 256
     private static let freeFactor: UInt64 = 4
+    /// For so long an export begins again in another form, for a receiver that doesn't know its own. Members ask at the same moment; one
+    /// that comes later gets another export, and holds nobody up.
+    public static let changingMax: Milliseconds = 2_000
 
     /// What several receivers may ask for, and get one export of.
     public struct Subject: Sendable, Hashable {
         public var shard: ShardEpoch
+        /// The forms that both ends know, best first.
         public var formats: [String]
         /// Who asks after the freeze gets all of it, whoever still reads what was made before.
         public var isFrozen: Bool
@@ -46,7 +50,9 @@ public struct ExportTable: Sendable {
     }
 
     private struct Export {
+        /// With the forms that all its holders know. It is made in the first.
         var subject: Subject?
+        var changesUntil: Milliseconds = 0
         var isMade = false
         /// Receivers that have it, or wait for it, and haven't closed it.
         var holders = 1
@@ -58,6 +64,15 @@ public struct ExportTable: Sendable {
 
         var idleMax: Milliseconds { kept == nil || holders <= 0 ? ExportTable.idleMax : keptIdleMax }
         var isIdle: Bool { isMade && readers == 0 }
+
+        /// What it is of if one more receiver shares it; `nil`: that one can't.
+        func shared(with wanted: Subject, now: Milliseconds) -> Subject? {
+            guard let subject, subject.shard == wanted.shard, subject.isFrozen == wanted.isFrozen else { return nil }
+            var shared = subject
+            shared.formats.removeAll { !wanted.formats.contains($0) }
+            guard let format = shared.formats.first else { return nil }
+            return format == subject.formats.first || !isMade && now <= changesUntil ? shared : nil
+        }
     }
 
     private var exports: [UInt64: Export] = [:]
@@ -70,7 +85,9 @@ public struct ExportTable: Sendable {
             exports[number]?.usedAt = now
             return .ready(number)
         }
-        if let subject, let (shared, export) = exports.first(where: { $0.value.subject == subject }) {
+        for (shared, export) in exports.sorted(by: { $0.key < $1.key }) {
+            guard let subject, let common = export.shared(with: subject, now: now) else { continue }
+            exports[shared]?.subject = common
             // Counted now: the first one may have closed it before this one hears that it is there.
             exports[shared]?.holders += 1
             exports[shared]?.usedAt = now
@@ -79,9 +96,12 @@ public struct ExportTable: Sendable {
         guard exports.values.count(where: { $0.kept == nil }) < Self.openMax, exports[number] == nil else {
             return .full
         }
-        exports[number] = Export(subject: subject, usedAt: now)
+        exports[number] = Export(subject: subject, changesUntil: now + Self.changingMax, usedAt: now)
         return .make
     }
+
+    /// The form that a shared export must have. Whoever is making it in another one begins again.
+    public func format(of number: UInt64) -> String? { exports[number]?.subject?.formats.first }
 
     /// The number under which a shard's files are kept.
     public func kept(_ shard: ShardEpoch) -> UInt64? { exports.first { $0.value.kept?.shard == shard }?.key }

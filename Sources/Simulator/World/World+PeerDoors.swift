@@ -227,7 +227,7 @@ extension World {
         _ shard: ShardEpoch, on node: Int, then: @escaping PeerContinuation
     ) throws {
         for id in nodes[node].desks.exports.removeIdle(now: now) { nodes[node].desks.files[id] = nil }
-        var subject = ExportTable.Subject(shard: shard, formats: [])
+        var subject = ExportTable.Subject(shard: shard, formats: [ChunkFormat.portable])
         let record = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards[shard.shard]
         if case .frozen(_, shard.epoch)? = record?.state { subject.isFrozen = true }
         let id = takeNumber()
