@@ -33,10 +33,19 @@ import Testing
 
     @Test(arguments: [true, false]) func whoComesLateMakesNobodysExportBeginAgain(isMade: Bool) {
         var table = ExportTable()
+        #expect(table.open(native, as: 2, now: 0) == .make)
+        if isMade { table.made(2, now: 0) }
+        let now = isMade ? 0 : ExportTable.changingMax + 1
+        #expect(table.open(subject, as: 1, now: now) == .make)
+        #expect([2, 1].map(table.format) == ["native", "portable"])
+        #expect(table.open(native, as: 3, now: now) == (isMade ? .ready(2) : .wait(2)))
+    }
+
+    @Test func whatWritersWaitForNeverBeginsAgain() {
+        var (table, native, portable) = (ExportTable(), native, subject)
+        (native.isFrozen, portable.isFrozen) = (true, true)
         #expect(table.open(native, as: 1, now: 0) == .make)
-        if isMade { table.made(1, now: 0) }
-        #expect(table.open(subject, as: 2, now: isMade ? 0 : ExportTable.changingMax + 1) == .make)
-        #expect([1, 2].map(table.format) == ["native", "portable"])
+        #expect(table.open(portable, as: 2, now: 0) == .make)
     }
 
     @Test func whatIsKeptWaitsForEachMemberThatIsAwayAndTakesNobodysPlace() {

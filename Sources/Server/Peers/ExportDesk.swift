@@ -121,8 +121,12 @@ final class ExportDesk: Sendable {
                 expire(id)
                 return ExportOffer(id: id, header: export.header, manifests: export.manifests)
             }
-            if let directory { staging.removeSoon(directory) }
-            if isOver, case .failure(let error) = made { throw error }
+            if isOver, case .failure(let error) = made {
+                if let directory { staging.removeSoon(directory) }
+                throw error
+            }
+            // Now: the next round asks for the same room.
+            if let directory { try? await offloadLong { staging.remove(directory) } }
         }
     }
 

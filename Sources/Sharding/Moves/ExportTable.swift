@@ -20,7 +20,7 @@ public struct ExportTable: Sendable {
     private static let keptMax = 256
     private static let freeFactor: UInt64 = 4
     /// For so long an export begins again in another form, for a receiver that doesn't know its own. Members ask at the same moment; one
-    /// that comes later gets another export, and holds nobody up.
+    /// that comes later gets another export, and holds nobody up. So does one who asks for a frozen shard, for which writers wait.
     public static let changingMax: Milliseconds = 2_000
 
     /// What several receivers may ask for, and get one export of.
@@ -71,7 +71,8 @@ public struct ExportTable: Sendable {
             var shared = subject
             shared.formats.removeAll { !wanted.formats.contains($0) }
             guard let format = shared.formats.first else { return nil }
-            return format == subject.formats.first || !isMade && now <= changesUntil ? shared : nil
+            let mayChange = !isMade && !subject.isFrozen && now <= changesUntil
+            return format == subject.formats.first || mayChange ? shared : nil
         }
     }
 
@@ -85,7 +86,9 @@ public struct ExportTable: Sendable {
             exports[number]?.usedAt = now
             return .ready(number)
         }
-        for (shared, export) in exports.sorted(by: { $0.key < $1.key }) {
+        // The receiver's best form first: who asks again goes on with the files that it has begun.
+        func rank(_ number: UInt64) -> (Int, UInt64) { (format(of: number) == subject?.formats.first ? 0 : 1, number) }
+        for (shared, export) in exports.sorted(by: { rank($0.key) < rank($1.key) }) {
             guard let subject, let common = export.shared(with: subject, now: now) else { continue }
             exports[shared]?.subject = common
             // Counted now: the first one may have closed it before this one hears that it is there.
