@@ -43,13 +43,15 @@ def frozen(cluster, shard, gid):
 
 
 def staged(cluster, shard, gid, count=3):
-    """Waits until the source, group 100, has frozen it, and so many members of the target have it."""
+    """Waits until the source, group 100, has frozen it, so many members of the target have it, and their leader is held
+    before it says so (`hold_activations`)."""
     def nodes(group, state):
         return sum(
             row["state"] == state and row["shardId"] == shard
             for node in cluster.status(group) for row in node["shards"])
     wait_for("the frozen shard", lambda: nodes(100, "BePulling") >= 1)
     wait_for("the staged shard", lambda: nodes(gid, "Pulling") >= count)
+    wait_for("its last changes", lambda: any("held at before-activate" in node.log_text() for node in cluster.group(gid)))
 
 
 @check()

@@ -49,9 +49,9 @@ def moving_every_shard_there_and_back_loses_nothing(engine):
             require(cluster.contents() == keys, f"contents differ after round {round}")
             for gid in (100, 101):
                 served = [shard for shard, owner in enumerate(after) if owner == gid]
-                for node in cluster.status(gid, exact=True):
-                    held = [row["shardId"] for row in node["shards"]]
-                    require(sorted(held) == served, f"group {gid} holds {held}, serves {served}")
+                # A move is over when a majority of its source has collected.
+                wait_for(f"every node of group {gid} to hold {served}", lambda: all(
+                    sorted(row["shardId"] for row in node["shards"]) == served for node in cluster.status(gid, exact=True)))
             for gid in (100, 101):
                 cluster.wait_replicas_agree(gid)
 
@@ -137,8 +137,8 @@ def killing_the_target_between_staging_and_activation_finishes_the_move(engine):
         require(cluster.query()["shards"][0] == target, "the shard is not at its target")
         require(cluster.contents() == keys, "contents differ")
         cluster.wait_replicas_agree(target)
-        for node in cluster.status(source):
-            require(all(row["shardId"] != 0 for row in node["shards"]), "the source still holds the shard")
+        wait_for("the shard to go from every node of its source", lambda: all(
+            row["shardId"] != 0 for node in cluster.status(source) for row in node["shards"]))
 
 
 @check()

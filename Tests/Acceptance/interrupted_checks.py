@@ -77,7 +77,9 @@ def an_interrupted_command_on_stopped_nodes_leaves_nothing(engine):
                     if is_there:
                         os.mkdir(out)
                     code, err = interrupted(words(out), out, number)
-                    if code != 0:
+                    # A signal may also come between the end of the work and that of the process.
+                    made = os.listdir(out) if os.path.exists(out) else []
+                    if code != 0 and not (code == -number and made and UNFINISHED not in made):
                         break
                 if number == signal.SIGKILL:
                     require(code == -signal.SIGKILL, f"{name}, killed: exit {code}: {err}")

@@ -124,7 +124,9 @@ def a_plan_changes_nothing_and_history_tells_what_did(engine):
 
 @check(engines=["rocksdb"])
 def shards_are_spread_by_what_they_carry(engine):
-    with Cluster(engine, groups=(100, 101), replicas=1, controllers=1, shards=8).up() as cluster:
+    # Empty shards would all have moved before a signal comes.
+    slowly = {"FLOTILLA_FAILPOINTS": "before-activate=400"}
+    with Cluster(engine, groups=(100, 101), replicas=1, controllers=1, shards=8).up(slowly) as cluster:
         def rebalance(*arguments):
             return cluster.json("controller", "rebalance", *arguments, timeout=120)
 

@@ -15,7 +15,9 @@ public struct DropCampaign {
     }
 
     /// Bytes that the directory occupies after each cycle.
-    public func run(cycles: Int) throws -> [UInt64] {
+    ///
+    /// - Parameter countsLog: also SQLite's log, which has up to 64 MiB by how its checkpoints fall: more than small shards would leave.
+    public func run(cycles: Int, countsLog: Bool = true) throws -> [UInt64] {
         let directory = "\(NSTemporaryDirectory())/flotilla-drop-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -45,7 +47,8 @@ public struct DropCampaign {
             try engine.sync()
             try engine.dropFamily(family)
             while try engine.reclaim() {}
-            sizes.append(try engine.statistics().storageBytes)
+            let file = kind == .sqlite && !countsLog ? fileBytes("\(directory)/engine.db") : nil
+            sizes.append(try file ?? engine.statistics().storageBytes)
         }
         return sizes
     }

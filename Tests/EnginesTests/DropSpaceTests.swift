@@ -7,7 +7,7 @@ import Testing
     /// Each drop of 64 MiB comes in the middle of a flush on RocksDB, whose output nobody wants then.
     @Test(arguments: [(EngineKind.rocksdb, 64, 16), (.lmdb, 8, 6), (.sqlite, 8, 6)])
     func aDirectoryDoesNotGrowWithEachDroppedFamily(kind: EngineKind, mebibytes: Int, cycles: Int) throws {
-        let sizes = try DropCampaign(kind, shardBytes: mebibytes << 20).run(cycles: cycles)
+        let sizes = try DropCampaign(kind, shardBytes: mebibytes << 20).run(cycles: cycles, countsLog: false)
         // What RocksDB's threads have removed so far is more or less one shard.
         let most = max(1.5 * Double(sizes[..<3].max()!), Double(3 * mebibytes << 20))
         // It looks for leftovers once a second, in which a fast disk has several cycles.

@@ -1,9 +1,10 @@
 internal import FoundationEssentials
+internal import Glibc
 
 /// Places where a test can hold a process, so that it can be killed exactly there.
 ///
-/// FLOTILLA_FAILPOINTS="before-activate=3000" holds whoever reaches that place for 3,000 ms. Unset, a failpoint
-/// costs one comparison.
+/// FLOTILLA_FAILPOINTS="before-activate=3000" holds whoever reaches that place for 3,000 ms, and says so. Unset, a
+/// failpoint costs one comparison.
 enum Failpoint {
     private static let holds: [String: UInt64] = {
         var holds: [String: UInt64] = [:]
@@ -16,6 +17,8 @@ enum Failpoint {
 
     static func reach(_ name: String) async {
         guard let milliseconds = holds[name] else { return }
+        let line = "held at \(name)\n"
+        _ = write(STDERR_FILENO, line, line.utf8.count)
         try? await Task.sleep(for: .milliseconds(milliseconds))
     }
 }
