@@ -445,7 +445,7 @@ public nonisolated struct Flotilla_V1_Config: Sendable {
   /// Clears the value of `hold`. Subsequent reads from it will return its default value.
   public mutating func clearHold() {self._hold = nil}
 
-  /// Shards that their groups were given with nothing in them, under their present epochs.
+  /// Shards of which no other group has anything: one that their own hasn't got either begins empty.
   public var blank: [UInt32] = []
 
   /// Shards that balancing leaves where they are.
