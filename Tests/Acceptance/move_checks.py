@@ -121,9 +121,10 @@ def members_of_three_engines_share_an_export(engine):
         cluster.move(0, 201 - source)
         wait_for("all to fetch", lambda: all(
             any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(201 - source)))
-        for node in cluster.group(source):
-            chunks = glob.glob(os.path.join(node.directory, "staging", "out-*", "0", "0.chunk"))
-            require(len(chunks) <= 1, f"the same export was made twice: {chunks}")
+        # LMDB's member knows no other form.
+        chunks = [glob.glob(os.path.join(node.directory, "staging", "out-*", "0", "0.chunk")) for node in cluster.group(source)]
+        require(any(chunks), "no portable export is to be found")
+        require(all(len(each) <= 1 for each in chunks), f"the same export was made twice: {chunks}")
 
 
 @check(["rocksdb"])
