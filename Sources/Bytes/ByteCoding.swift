@@ -113,10 +113,13 @@ public struct ByteReader: Sendable {
         return bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Number.self) }
     }
 
-    @inlinable public mutating func blob() throws(CodingError) -> [UInt8] {
+    @inlinable public mutating func blob() throws(CodingError) -> [UInt8] { Array(try borrowedBlob()) }
+
+    /// Without a copy: whoever keeps it keeps all the bytes.
+    @inlinable public mutating func borrowedBlob() throws(CodingError) -> ArraySlice<UInt8> {
         let count = try count()
         defer { position += count }
-        return Array(bytes[position..<position + count])
+        return bytes[position..<position + count]
     }
 
     @inlinable public mutating func string() throws(CodingError) -> String {

@@ -1,116 +1,197 @@
 #if LMDB || SQLite
     internal import Bytes
 
-    /// Rows of an overlay that are durable as one run of bytes, and go to their own places in the file slice by slice
-    /// (decision 0050). Whoever opens the file finds them again; to write one twice does no harm.
+    /// The measures of a `Journal` that suit an engine.
+    package struct JournalShape: Sendable {
+        /// Of a segment, in one row of the file.
+        var pieceBytes: Int
+        /// Rows that wait take about so much memory: with so many the sweep places as much as comes.
+        var waitingBytes: Int
+        /// A slice writes the pages above its rows too, so it is worth waiting for so many bytes of them.
+        var sliceBytesMin: Int { min(48 << 10, waitingBytes / 16) }
+
+        package init(pieceBytes: Int, waitingBytes: Int = 16 << 20) {
+            self.pieceBytes = pieceBytes
+            self.waitingBytes = waitingBytes
+        }
+    }
+
+    /// Rows that are durable as runs of bytes, and go to their own places in the file later (decisions 0050 and 0057). Whoever
+    /// opens the file finds them again; to place one twice does no harm.
     ///
-    /// It lies in a family that nobody else sees, in pieces (docs/formats.md, "The journal").
+    /// A sweep goes round the keys of all families, a slice with each transaction, so that a page is written once for all rows that
+    /// have come for it since the last time. Segments go from the front once none of their rows waits any more.
     struct Journal: Sendable {
         static let family = FamilyID(.max)
-        /// With key and checksum a piece fits into a page: LMDB needs no run of free ones, SQLite no overflow.
-        private static let pieceBytes = 4_000
-        /// A slice is never less, so that the last rows don't wait for long.
-        private static let sliceRowsMin = 16
+        /// Memory is given back in such portions, behind the sweep.
+        private static let chunkBytes = 8 << 10
+        /// With one transaction: more than it adds, and no long wait.
+        private static let deletedSegmentsMax: UInt64 = 2
 
-        /// One more than that of the journal that it has replaced.
-        let serial: UInt64
-        private var pieces = 0
-        private let families: [(id: FamilyID, rows: RowOverlay)]
-        private let rowCount: Int
-        /// Rows before this one are in their places.
-        private var next = (family: 0, row: RowOverlay.Position(run: 0, offset: 0))
-        private var placedCount = 0
+        private let shape: JournalShape
+        /// What is not in its places.
+        private(set) var rows: [FamilyID: RowOverlay] = [:]
+        /// About the memory that it takes.
+        private var bytes = 0
+        /// Of segments that have come since that was counted.
+        private var uncounted = 0
+        /// Those that the file has, the bytes of each, and their sum.
+        private var segments: Range<UInt64> = 1..<1
+        private var (sizes, fileBytes) = ([Int](), 0)
+        /// No row of an earlier segment waits.
+        private var firstNeeded: UInt64 = 1
+        /// The last segment with a row of each family.
+        private var lastSegments: [FamilyID: UInt64] = [:]
+        /// Where the next slice begins.
+        private var sweep = (family: FamilyID(0), key: [UInt8]())
+        /// Bytes of rows that are to be placed before the next segment, and how many have come since the last slice.
+        private var (owed, come) = (0, 0)
 
-        private init(_ rows: [FamilyID: RowOverlay], serial: UInt64) {
-            self.serial = serial
-            families = rows.map { (id: $0.key, rows: $0.value) }.sorted { $0.id < $1.id }
-            rowCount = families.reduce(0) { $0 + $1.rows.count }
+        init(_ shape: JournalShape) { self.shape = shape }
+
+        /// That of a file which has just been opened, and has the journal's family.
+        init(_ shape: JournalShape, in view: any ReadView) throws(EngineError) {
+            self.shape = shape
+            try JournalSegment.read(in: view) { (serial, segment) throws(EngineError) in
+                if segments.isEmpty { segments = serial..<serial }
+                guard serial == segments.upperBound else { throw .corruption(place: "the journal lacks a segment") }
+                try take(segment)
+            }
+            shed()
         }
 
-        /// A journal of these rows, whose pieces are added to the batch.
-        init(_ rows: [FamilyID: RowOverlay], serial: UInt64, writtenBy batch: inout WriteBatch) {
-            self.init(rows, serial: serial)
-            var writer = ByteWriter()
-            for (family, rows) in families {
-                writer.varint(family.rawValue)
-                writer.varint(rows.count)
-                rows.forEach { (key, value) throws(Never) in
-                    writer.blob(key)
-                    writer.optional(value) { $0.blob($1) }
+        /// The file has nothing of it.
+        var isEmpty: Bool { segments.isEmpty }
+
+        /// Whoever opens the file may find rows of the family here, also such as have been placed.
+        func mentions(_ family: FamilyID) -> Bool { lastSegments[family] ?? 0 >= segments.lowerBound }
+
+        // MARK: - Growing
+
+        /// Adds its pieces to the batch.
+        ///
+        /// - Parameter sweeps: and, with rows, what earlier segments have left to place: the memory is bounded by that.
+        mutating func append(_ segment: JournalSegment, sweeps: Bool, by batch: inout WriteBatch) {
+            segment.write(as: segments.upperBound, pieceBytes: shape.pieceBytes, by: &batch)
+            do throws(EngineError) { try take(segment) } catch { invariant(false, "a new segment: \(error)") }
+            let size = Self.size(of: segment)
+            if sweeps, segment.hasRows, owed >= shape.sliceBytesMin {
+                place(bytes: min(owed, 4 * max(size, shape.sliceBytesMin)), by: &batch)
+            }
+            come = segment.hasRows ? 0 : come + size
+            if segment.hasRows { (bytes, uncounted) = (bytes + size, uncounted + size) }
+            if uncounted >= shape.waitingBytes / 32 { shed() }
+            owed = min(owed + size * pace / shape.waitingBytes, shape.waitingBytes)
+        }
+
+        /// By `waitingBytes`: how much is placed of what comes. The more waits the more, and never so little that a few rows keep many
+        /// segments. Keys that ascend would be ahead of the sweep for ever, so a long journal makes it faster than they are.
+        private var pace: Int { max(bytes, shape.waitingBytes / 8, fileBytes - 2 * shape.waitingBytes) }
+
+        /// Each takes a page at least.
+        private static func size(of segment: JournalSegment) -> Int { max(segment.byteCount, 4_096) }
+
+        /// The only way in, for what is written as for what is found.
+        private mutating func take(_ segment: JournalSegment) throws(EngineError) {
+            let serial = segments.upperBound
+            segments = segments.lowerBound..<serial + 1
+            sizes.append(Self.size(of: segment))
+            fileBytes += Self.size(of: segment)
+            var run: (family: FamilyID, bytes: [UInt8], sizes: [(key: Int, value: Int?)]) = (Self.family, [], [])
+            func endRun() {
+                guard !run.sizes.isEmpty else { return }
+                rows[run.family, default: RowOverlay()].add(Array(run.bytes[...]), sizes: run.sizes, tag: serial)
+                lastSegments[run.family] = serial
+                run.bytes.removeAll(keepingCapacity: true)
+                run.sizes.removeAll(keepingCapacity: true)
+            }
+            try segment.forEach { family, record in
+                if family != run.family || run.bytes.count >= Self.chunkBytes { endRun() }
+                switch record {
+                case .row(let key, let value):
+                    run.family = family
+                    run.bytes += key
+                    if let value { run.bytes += value }
+                    run.sizes.append((key.count, value?.count))
+                case .overruled(let lower, let upper):
+                    endRun()
+                    rows[family]?.forget(from: lower, to: upper)
+                    if rows[family]?.isEmpty == true { rows[family] = nil }
+                    if lower.isEmpty, upper == nil { lastSegments[family] = nil }
                 }
             }
-            let bytes = writer.bytes
-            pieces = (bytes.count + Self.pieceBytes - 1) / Self.pieceBytes
-            for piece in 0..<pieces {
-                batch.put(
-                    Self.family, key: key(piece),
-                    value: bytes.dropFirst(piece * Self.pieceBytes).prefix(Self.pieceBytes))
+            endRun()
+        }
+
+        /// Gives up the bytes of rows that have been placed or replaced, and finds which segments are still needed.
+        private mutating func shed() {
+            (bytes, uncounted, firstNeeded) = (0, 0, segments.upperBound)
+            for index in rows.indices {
+                rows.values[index].shed()
+                bytes += rows.values[index].bytes
+                firstNeeded = min(firstNeeded, rows.values[index].firstTag ?? .max)
             }
         }
 
-        private func key(_ piece: Int) -> [UInt8] {
-            bigEndianBytes(serial) + bigEndianBytes(UInt64(pieces)) + bigEndianBytes(UInt64(piece))
+        // MARK: - Shrinking
+
+        /// So many bytes of rows have come that may end up here.
+        mutating func note(come more: Int) { if owed > 0 { come += more } }
+
+        private var dueBytes: Int {
+            let due = min(owed, come + come / 4)
+            return due >= shape.sliceBytesMin ? due : 0
         }
 
-        /// A view of the file that has this key has the journal.
-        var firstKey: [UInt8] { key(0) }
+        var isSliceDue: Bool { !isEmpty && (dueBytes > 0 || rows.isEmpty || firstNeeded > segments.lowerBound) }
 
-        /// What a view of the file has of a journal, as a batch; `nil`: there is none.
-        static func read(
-            in view: any ReadView
-        ) throws(EngineError) -> (rows: WriteBatch, journal: ([FamilyID: RowOverlay]) -> Journal)? {
-            var (keys, bytes) = ([[UInt8]](), [UInt8]())
-            try view.scan(family) { key, value in
-                keys.append(Array(key))
-                bytes += value
-                return true
+        /// In step with the rows that come, so that nobody waits for much.
+        mutating func placeDue(by batch: inout WriteBatch) { place(bytes: dueBytes, by: &batch) }
+
+        /// For whoever wants to see the end, a few milliseconds at a time.
+        mutating func placeMore(by batch: inout WriteBatch) { place(bytes: 8 * shape.sliceBytesMin, by: &batch) }
+
+        /// Adds to the batch the next rows of the sweep, and the deletion of segments that are done with.
+        private mutating func place(bytes due: Int, by batch: inout WriteBatch) {
+            var left = due
+            if left > 0 { come = 0 }
+            while left > 0, !rows.isEmpty {
+                let placed = placeRun(bytes: left, by: &batch)
+                (left, owed) = (left - placed, max(0, owed - placed))
             }
-            guard let first = keys.first else { return nil }
-            let serial = first.prefix(8).withUnsafeBytes { bigEndianNumber($0) } ?? 0
-            let make = { [count = keys.count] (rows: [FamilyID: RowOverlay]) in
-                var journal = Journal(rows, serial: serial)
-                journal.pieces = count
-                return journal
-            }
-            guard keys == keys.indices.map(make([:]).key) else { throw .corruption(place: "the journal lacks a piece") }
-            do throws(CodingError) { return (try rows(in: bytes), make) } catch {
-                throw .corruption(place: error.place)
-            }
+            if rows.isEmpty { (bytes, owed, firstNeeded) = (0, 0, segments.upperBound) }
+            let first = min(firstNeeded, segments.lowerBound + Self.deletedSegmentsMax)
+            guard first > segments.lowerBound else { return }
+            JournalSegment.delete(segments.lowerBound..<first, by: &batch)
+            for _ in segments.lowerBound..<first { fileBytes -= sizes.removeFirst() }
+            segments = first..<segments.upperBound
+            lastSegments = lastSegments.filter { $0.value >= first }
         }
 
-        private static func rows(in bytes: [UInt8]) throws(CodingError) -> WriteBatch {
-            var (reader, rows) = (ByteReader(bytes, place: "the journal"), WriteBatch())
-            while !reader.isAtEnd {
-                let family = FamilyID(try reader.varint())
-                for _ in 0..<(try reader.count()) {
-                    let key = try reader.blob()
-                    let value = try reader.optional { (reader) throws(CodingError) in try reader.blob() }
-                    if let value { rows.put(family, key: key, value: value) } else { rows.delete(family, key: key) }
-                }
+        /// Rows of one family, until they have so many bytes.
+        private mutating func placeRun(bytes: Int, by batch: inout WriteBatch) -> Int {
+            guard let family = rows.keys.lazy.filter({ [sweep] in $0 >= sweep.family }).min(),
+                var waiting = rows.removeValue(forKey: family)
+            else {
+                sweep = (FamilyID(0), [])
+                shed()
+                return 0
             }
-            return rows
-        }
-
-        /// All rows are in their places, and its pieces have gone.
-        var isOver: Bool { next.family == families.count }
-
-        /// Adds rows to the batch until a part of all of them is in its places; behind the last one the pieces are deleted.
-        mutating func place(part: Double, by batch: inout WriteBatch) {
-            let due = part >= 1 ? rowCount : max(placedCount + Self.sliceRowsMin, Int(Double(rowCount) * part))
-            while !isOver {
-                let (family, rows) = families[next.family]
-                guard rows.holds(next.row) else {
-                    next = (next.family + 1, RowOverlay.Position(run: 0, offset: 0))
-                    continue
-                }
-                guard placedCount < due else { return }
-                rows.show(next.row) { key, value in
+            let first = waiting.lowerBound(family == sweep.family ? sweep.key : [])
+            var (next, placed) = (first, 0)
+            while placed < bytes, waiting.holds(next) {
+                waiting.show(next) { key, value in
                     if let value { batch.put(family, key: key, value: value) } else { batch.delete(family, key: key) }
+                    placed += key.count + (value?.count ?? 0)
                 }
-                next.row = rows.position(after: next.row)
-                placedCount += 1
+                next = waiting.position(after: next)
             }
-            for piece in 0..<pieces { batch.delete(Self.family, key: key(piece)) }
+            sweep =
+                waiting.holds(next)
+                ? (family, waiting.show(next) { key, _ in Array(key) }) : (FamilyID(family.rawValue + 1), [])
+            waiting.forget(from: first, to: next)
+            if !waiting.isEmpty { rows[family] = waiting }
+            return placed
         }
     }
 #endif

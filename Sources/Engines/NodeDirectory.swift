@@ -6,9 +6,9 @@ internal import Synchronization
 /// Who a directory belongs to: the file `FLOTILLA`, read before anything else is touched.
 public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// The newest layout of a node directory that this program writes and reads.
-    public static let formatNewest = 3
+    public static let formatNewest = 4
     /// The oldest that it reads. Format 1 had no checks on LMDB's and SQLite's values; 2 had no journal in them, and no zeros in
-    /// RocksDB's log.
+    /// RocksDB's log; 3 had journals of one segment.
     public static let formatOldest = 2
 
     public var format: Int

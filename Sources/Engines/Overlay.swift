@@ -1,198 +1,291 @@
 #if LMDB || SQLite
-    /// What has been written and is not in the engine's file yet, for engines whose file takes a sync, or many random
+    /// What has been written and is not in its places in the engine's file yet, for engines whose file takes a sync, or many random
     /// pages, with each transaction. Every snapshot has a copy and sees it over what the file holds.
     ///
-    /// It becomes durable as a whole, in one transaction, so that a crash leaves all of it or nothing: a prefix of what was
-    /// written in either case. A few rows go to their places at once, many into a `Journal` first.
+    /// Fresh rows become durable all together, in one transaction, so that a crash leaves a prefix of what was written. A few go to their
+    /// places then, many into the `Journal`. The overlay decides what each transaction writes (`Step`); the engine carries it out.
     package struct Overlay: Sendable {
         /// What becomes of a batch.
         enum Course {
             /// It waits here.
             case wait
-            /// What waits is written first; then the batch waits here.
+            /// What waits is made durable first; then the batch waits here.
             case flushAndWait
-            /// What may not lag is written, and the rest waits here.
+            /// What may not lag is written, and the rest waits here (`logging`).
             case logAndWait
-            /// What waits is written, and then the batch, or both together.
+            /// It is made durable together with what waits (`writing`).
             case write
-            /// What waits and what may lag go into a journal, and the rest is written with it (`journaling`).
-            case journal
         }
 
-        /// A slice of the journal, to be written with a log.
-        struct Slice {
-            var rows = WriteBatch()
+        /// What one transaction writes; by itself nothing.
+        struct Step {
+            fileprivate var placed: [(family: FamilyID, rows: RowOverlay)] = []
+            fileprivate var batch = WriteBatch()
+            /// Otherwise without the rows that may lag.
+            fileprivate var isWhole = false
+            /// Its pieces, and a slice of its sweep.
+            fileprivate var ofJournal = WriteBatch()
             fileprivate var journal: Journal?
+            /// For whoever sees the transaction; `nil`: the overlay that there is will do.
+            fileprivate(set) var after: Overlay?
+
+            var needsJournal: Bool { !ofJournal.isEmpty }
+
+            /// Shows the operations with their key, or lower bound, and their value, or upper bound.
+            @inline(__always)
+            func forEach(
+                _ body: (WriteBatch.Kind, FamilyID, UnsafeRawBufferPointer, UnsafeRawBufferPointer) throws(EngineError)
+                    -> Void
+            ) throws(EngineError) {
+                for (family, rows) in placed {
+                    try rows.forEach { (key, value) throws(EngineError) in
+                        try body(value == nil ? .delete : .put, family, key, value ?? .noValue)
+                    }
+                }
+                try batch.forEachOperation { (operation, key, value) throws(EngineError) in
+                    if isWhole || !operation.mayWait { try body(operation.kind, operation.family, key, value) }
+                }
+                try ofJournal.forEachOperation { (operation, key, value) throws(EngineError) in
+                    try body(operation.kind, operation.family, key, value)
+                }
+            }
         }
 
-        /// With a buffered batch no more than this waits.
+        /// With a buffered batch no more than this is fresh.
         static let bytesMax = 8 << 20
         /// With a logged one no more than this: whoever syncs the next waits until all of it is in the file.
         static let laggingBytesMax = 2 << 20
         /// Fewer rows are in their places in a few milliseconds.
         private static let journalRowsMin = 512
+        /// Rows that take no more than this, with the log beside them, share their pages: fewer of them are worth a journal.
+        private static let smallRowBytes = 2 << 10
+        private static let smallRowsMin = 128
 
-        /// All that the file may lack.
-        private var families: [FamilyID: RowOverlay] = [:]
-        /// About the memory that it takes, without what is in the journal.
+        /// What isn't durable.
+        private var fresh: [FamilyID: RowOverlay] = [:]
+        /// About the memory that it takes.
         private var bytes = 0
-        /// With the rows that have come since, and the memory that its own take.
-        private var journaled: (journal: Journal, since: [FamilyID: RowOverlay], bytes: Int)?
+        private var batches: UInt64 = 0
+        private var journal: Journal
 
-        package init() {}
+        /// Of a file without a journal.
+        package init(_ shape: JournalShape) { journal = Journal(shape) }
 
-        /// That of a file which has just been opened, and has the family of a journal.
-        init(journaledIn view: any ReadView) throws(EngineError) {
-            guard let (rows, journal) = try Journal.read(in: view) else { return }
-            add(rows, .buffered)
-            (journaled, bytes) = ((journal(families), [:], bytes), 0)
+        /// Of a file which has just been opened, and has the family of a journal.
+        init(_ shape: JournalShape, in view: any ReadView) throws(EngineError) {
+            journal = try Journal(shape, in: view)
         }
 
-        var isEmpty: Bool { families.isEmpty && journaled == nil }
-        /// A view of the file that has this key, in the journal's family, belongs to this overlay or a later one.
-        var journalKey: [UInt8]? { journaled?.journal.firstKey }
-        subscript(family: FamilyID) -> RowOverlay? { families[family] }
+        /// For whoever reads the file alone.
+        static let none = Overlay(JournalShape(pieceBytes: 1))
+
+        var isDurable: Bool { fresh.isEmpty }
+        var hasJournal: Bool { !journal.isEmpty }
+        var isEmpty: Bool { isDurable && !hasJournal }
+
+        /// Rows can't be written into the family without a look at the overlay.
+        func concerns(_ family: FamilyID) -> Bool { fresh[family] != nil || journal.mentions(family) }
+
+        // MARK: - Reading
 
         package func find(_ family: FamilyID, _ key: [UInt8]) -> RowOverlay.Found {
-            guard !families.isEmpty, let rows = families[family] else { return .absent }
-            return rows.find(key)
+            if !fresh.isEmpty, let found = fresh[family]?.find(key), found != .absent { return found }
+            return journal.isEmpty ? .absent : journal.rows[family]?.find(key) ?? .absent
         }
+
+        func layers(of family: FamilyID) -> (newer: RowOverlay, older: RowOverlay) {
+            (fresh[family] ?? RowOverlay(), journal.rows[family] ?? RowOverlay())
+        }
+
+        /// Of so many rows of each layer it is looked up whether they are new.
+        private static let samplesMax = 16
+
+        /// About what a family has, by what the file has of it.
+        func statistics(
+            of family: FamilyID, inFile: FamilyStatistics, fileHas: ([UInt8]) throws(EngineError) -> Bool
+        ) throws(EngineError) -> FamilyStatistics {
+            var (keys, bytes) = (Int(clamping: inFile.keys), Int(clamping: inFile.bytes))
+            let (newer, older) = layers(of: family)
+            for (rows, below) in [(older, RowOverlay()), (newer, older)] where !rows.isEmpty {
+                let samples = rows.samples(atMost: Self.samplesMax)
+                var (added, addedBytes, deleted) = (0, 0, 0)
+                for (key, valueCount) in samples {
+                    let found = below.find(key)
+                    let wasThere = found == .absent ? try fileHas(key) : found != .deleted
+                    if let valueCount, !wasThere {
+                        (added, addedBytes) = (added + 1, addedBytes + key.count + valueCount)
+                    }
+                    if valueCount == nil, wasThere { deleted += 1 }
+                }
+                bytes += (addedBytes - deleted * (bytes / max(1, keys))) * rows.count / samples.count
+                keys += (added - deleted) * rows.count / samples.count
+            }
+            return FamilyStatistics(keys: UInt64(clamping: keys), bytes: UInt64(clamping: bytes))
+        }
+
+        // MARK: - Deciding
 
         func course(of batch: WriteBatch, _ durability: Durability) -> Course {
-            let course = directCourse(of: batch, durability)
-            return course == .write && durability != .synced && isWorthJournal(batch) ? .journal : course
-        }
-
-        private func directCourse(of batch: WriteBatch, _ durability: Durability) -> Course {
             // What a range deletes in the file isn't known here.
-            guard durability != .synced, batch.isPointwise else { return .write }
+            guard batch.isPointwise else { return .write }
             let more = batch.waitingBytes(durability)
             switch durability {
             case .synced: return .write
             case .buffered:
                 if more > Self.bytesMax { return .write }
                 return bytes + more > Self.bytesMax && bytes > 0 ? .flushAndWait : .wait
-            case .logged:
-                // What is logged must not lie in the file under an older row that waits.
-                return bytes + more > Self.laggingBytesMax || holdsLogged(batch) ? .write : .logAndWait
+            case .logged: return bytes + more > Self.laggingBytesMax || coversLogged(batch) ? .write : .logAndWait
             }
         }
 
-        private func holdsLogged(_ batch: WriteBatch) -> Bool {
-            guard !families.isEmpty else { return false }
-            var holds = false
+        /// What is logged must not lie in the file under an older row, here or in the journal.
+        private func coversLogged(_ batch: WriteBatch) -> Bool {
+            var (covers, clear) = (false, FamilyID?.none)
             batch.forEachOperation { (operation, key, _) throws(Never) in
-                if !holds, !operation.mayLag, let rows = families[operation.family] { holds = rows.holds(key: key) }
+                guard !covers, !operation.mayLag, operation.family != clear else { return }
+                if !concerns(operation.family) { clear = operation.family }
+                covers = journal.mentions(operation.family) || fresh[operation.family]?.holds(key: key) == true
             }
-            return holds
+            return covers
         }
 
-        /// Many rows wait, and nothing that would be written beside their journal touches one of them.
-        private func isWorthJournal(_ batch: WriteBatch) -> Bool {
-            let rows = (journaled?.since ?? families).values.reduce(0) { $0 + $1.count }
-            guard rows >= Self.journalRowsMin, bytes + batch.byteCount <= 2 * Self.laggingBytesMax, !holdsLogged(batch)
-            else { return false }
-            let cut = Set(batch.operations.lazy.filter { !$0.isPointwise }.map(\.family))
-            return cut.allSatisfy { families[$0] == nil }
-                && !batch.operations.contains { $0.isPointwise && $0.mayLag && cut.contains($0.family) }
+        /// For the course `logAndWait`.
+        ///
+        /// - Parameter sweeps: with a slice of the journal, if one is due. It needs free pages that the batch doesn't.
+        func logging(_ batch: WriteBatch, sweeps: Bool) -> Step {
+            var step = Step(batch: batch)
+            if sweeps, journal.isSliceDue {
+                step.journal = journal
+                step.journal?.placeDue(by: &step.ofJournal)
+            }
+            return step
         }
 
-        /// For the course `journal`: what is to be written, in one transaction, and the overlay from then on.
-        func journaling(_ batch: WriteBatch) -> (rows: WriteBatch, after: Overlay) {
-            var (rows, after) = (WriteBatch(), Overlay())
-            var earlier = journaled?.journal
-            earlier?.place(part: 1, by: &rows)
-            batch.forEachOperation { (operation, key, value) throws(Never) in
-                if !operation.mayLag || !operation.isPointwise {
-                    rows.add(operation.kind, operation.family, key, value)
+        /// For the course `write`.
+        func writing(_ batch: WriteBatch, sweeps: Bool) -> Step { settling(batch, releasing: nil, sweeps: sweeps) }
+
+        /// Runs a transaction with a slice of the journal and, if there is no room for that, without.
+        static func sweepingIfThereIsRoom(_ commit: (_ sweeps: Bool) throws(EngineError) -> Void) throws(EngineError) {
+            do throws(EngineError) { try commit(true) } catch {
+                guard case .noSpace = error else { throw error }
+                try commit(false)
+            }
+        }
+
+        /// Before closing, for other programs, which know nothing of a journal. Without room for that, or beside somebody who
+        /// writes on, it stays; nothing is lost.
+        ///
+        /// - Parameter slice: commits `sweeping`; false: there is no journal.
+        static func sweepToTheEnd(_ slice: () throws(EngineError) -> Bool) throws(EngineError) {
+            do throws(EngineError) { for _ in 0..<10_000 where try !slice() { return } } catch {
+                guard error.isForWantOfRoom else { throw error }
+            }
+        }
+
+        /// Makes what is fresh durable, with as few pages as it can: there may be little room.
+        func flushing() -> Step { writing(WriteBatch(), sweeps: false) }
+
+        /// The same, and the family's rows are in their places: it is no concern of the overlay any more.
+        func flushing(placing family: FamilyID) -> Step {
+            var step = flushing(dropping: family)
+            let (newer, older) = layers(of: family)
+            step.placed += [(family, older), (family, newer)]
+            return step
+        }
+
+        /// The same, without the rows of a family that goes in the same transaction.
+        func flushing(dropping family: FamilyID) -> Step { settling(WriteBatch(), releasing: family, sweeps: false) }
+
+        /// A slice of the journal, after some of which there is none.
+        func sweeping() -> Step {
+            var step = Step(journal: journal)
+            step.journal?.placeMore(by: &step.ofJournal)
+            return step
+        }
+
+        private func settling(_ batch: WriteBatch, releasing released: FamilyID?, sweeps: Bool) -> Step {
+            var (rows, segment, after) = (fresh, JournalSegment(), self)
+            if let released {
+                rows[released] = nil
+                if journal.mentions(released) { segment.overrule(.deleteToEnd, released, .noValue, .noValue) }
+            }
+            // The rows of a large batch don't wait.
+            let isSmall = bytes + batch.byteCount <= 2 * Self.laggingBytesMax
+            let journals = isWorthJournal(rows, with: isSmall ? batch : WriteBatch())
+            var step = Step(batch: batch, isWhole: !(journals && isSmall))
+            if journals {
+                Self.add(batch, tag: batches + 1, to: &rows) { !step.isWhole && $0.mayWait }
+            } else {
+                step.placed = rows.map { ($0.key, $0.value) }
+            }
+            if hasJournal {
+                try? step.forEach { kind, family, key, value in
+                    if journal.mentions(family) { segment.overrule(kind, family, key, value) }
                 }
             }
-            after.families = journaled?.since ?? families
-            Self.add(batch, .logged, kept: batch.keepableBytes, to: &after.families)
-            let journal = Journal(after.families, serial: (earlier?.serial ?? 0) &+ 1, writtenBy: &rows)
-            after.journaled = (journal, [:], bytes + batch.waitingBytes(.logged))
-            return (rows, after)
+            if journals {
+                for family in rows.keys.sorted() { if let rows = rows[family] { segment.add(rows, of: family) } }
+            }
+            (after.fresh, after.bytes) = ([:], 0)
+            if segment.byteCount > 0 { after.journal.append(segment, sweeps: sweeps, by: &step.ofJournal) }
+            if sweeps, after.journal.isSliceDue { after.journal.placeDue(by: &step.ofJournal) }
+            step.after = after
+            return step
         }
 
-        /// For the course `logAndWait`. The journal is in its places before as much has come again, when the next one is due.
-        func slice(beside batch: WriteBatch) -> Slice {
-            guard let journaled else { return Slice() }
-            var slice = Slice(journal: journaled.journal)
-            let come = Double(bytes + batch.waitingBytes(.logged)) / Double(max(1, journaled.bytes))
-            slice.journal?.place(part: come * 1.25, by: &slice.rows)
-            return slice
+        private func isWorthJournal(_ rows: [FamilyID: RowOverlay], with batch: WriteBatch) -> Bool {
+            guard bytes <= 2 * Self.laggingBytesMax else { return false }
+            let count = rows.values.reduce(batch.operations.count { $0.mayWait }) { $0 + $1.count }
+            return count >= Self.journalRowsMin
+                || count >= (journal.rows.isEmpty ? Self.smallRowsMin : 1)
+                    && bytes + batch.byteCount <= count * Self.smallRowBytes
         }
 
-        /// The least of the journal that is worth a transaction; `nil`: there is none.
-        var smallSlice: Slice? {
-            guard let journaled else { return nil }
-            var slice = Slice(journal: journaled.journal)
-            slice.journal?.place(part: 0, by: &slice.rows)
-            return slice
-        }
+        // MARK: - Changing
 
-        /// The file has the slice.
-        mutating func placed(_ slice: Slice) {
-            guard let journal = slice.journal, let since = journaled?.since else { return }
-            if journal.isOver { (families, journaled) = (since, nil) } else { journaled?.journal = journal }
+        /// The file has the step.
+        mutating func took(_ step: Step) {
+            if let after = step.after { return self = after }
+            if let swept = step.journal { journal = swept }
+            add(step.batch, .logged)
         }
 
         /// Takes in a batch, or of a logged one the operations that may lag.
         package mutating func add(_ batch: WriteBatch, _ durability: Durability) {
             precondition(batch.isPointwise, "range deletes don't wait in the overlay")
-            let kept = batch.keepableBytes
-            Self.add(batch, durability, kept: kept, to: &families)
-            if var taken = journaled.take() {
-                Self.add(batch, durability, kept: kept, to: &taken.since)
-                journaled = taken
-            }
+            batches += 1
+            let come = Self.add(batch, tag: batches, to: &fresh) { durability != .logged || $0.mayLag }
+            journal.note(come: come)
             bytes += batch.waitingBytes(durability)
         }
 
+        /// - Parameter waits: if not, it is written in the file, and newer than the rows that there are.
+        /// - Returns: Bytes of those that wait.
+        @discardableResult @inline(__always)
         private static func add(
-            _ batch: WriteBatch, _ durability: Durability, kept: [UInt8], to families: inout [FamilyID: RowOverlay]
-        ) {
-            // A family's rows are taken out while a run of its operations goes in, not looked up for each.
-            var current: (family: FamilyID, rows: RowOverlay)?
-            var held: Set<FamilyID> = []
-            for operation in batch.operations where operation.isPointwise {
-                if durability == .logged, !operation.mayLag {
-                    // Written in the file, and newer than what the batch itself may have put before.
-                    if current?.family == operation.family {
-                        current?.rows.forget(kept, operation)
-                    } else {
-                        families[operation.family]?.forget(kept, operation)
-                    }
-                    continue
+            _ batch: WriteBatch, tag: UInt64, to families: inout [FamilyID: RowOverlay],
+            waits: (WriteBatch.Operation) -> Bool
+        ) -> Int {
+            guard !families.isEmpty || batch.operations.contains(where: waits) else { return 0 }
+            let kept = batch.operations.contains(where: waits) ? batch.keepableBytes : []
+            var (bytes, absent) = (0, FamilyID?.none)
+            batch.forEachOperation { (operation, key, value) throws(Never) in
+                if waits(operation) {
+                    families[operation.family, default: RowOverlay()].set(operation, in: kept, tag: tag)
+                    (bytes, absent) = (bytes + key.count + value.count, nil)
+                } else if operation.family != absent {
+                    guard let index = families.index(forKey: operation.family) else { return absent = operation.family }
+                    let upper: [UInt8]? =
+                        switch operation.kind {
+                        case .put, .delete: key + [0]
+                        case .deleteRange: Array(value)
+                        case .deleteToEnd: nil
+                        }
+                    families.values[index].forget(from: Array(key), to: upper)
+                    if families.values[index].isEmpty { families.remove(at: index) }
                 }
-                if current?.family != operation.family {
-                    if let current { families[current.family] = current.rows }
-                    var rows = families.removeValue(forKey: operation.family) ?? RowOverlay()
-                    if held.insert(operation.family).inserted { rows.hold(kept) }
-                    current = (operation.family, rows)
-                }
-                current?.rows.set(
-                    offset: operation.offset, keyCount: operation.keyCount,
-                    valueCount: operation.kind == .put ? operation.valueCount : nil)
             }
-            if let current { families[current.family] = current.rows }
-        }
-
-        mutating func removeAll() { self = Overlay() }
-
-        /// Shows what the file needs to do without this overlay, the end of a journal too; a deleted row has no value.
-        package func forEach(
-            _ body: (FamilyID, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) throws(EngineError) ->
-                Void
-        ) throws(EngineError) {
-            var (journal, rest) = (journaled?.journal, WriteBatch())
-            journal?.place(part: 1, by: &rest)
-            try rest.forEachOperation { (operation, key, value) throws(EngineError) in
-                try body(operation.family, key, operation.kind == .put ? value : nil)
-            }
-            for (family, rows) in journaled?.since ?? families {
-                try rows.forEach { (key, value) throws(EngineError) in try body(family, key, value) }
-            }
+            return bytes
         }
     }
 #endif

@@ -1,14 +1,14 @@
 #if LMDB || SQLite
-    /// The rows of one family that wait for the next transaction, in order. Every snapshot has a copy.
+    /// The rows of one family that are not in their places, in order. Every snapshot has a copy.
     ///
     /// Keys and values stay where the batches have them; a row is only their place, so that taking a batch in and
-    /// writing it out allocates nothing for each row. A row that is written again leaves its old bytes behind until the
-    /// overlay is written, which is soon.
+    /// writing it out allocates nothing for each row. A row that is written again leaves its old bytes behind until
+    /// no row is left among them (`shed`).
     package struct RowOverlay: Sendable {
         /// One written or deleted key.
         struct Row: Sendable {
-            /// The key's bytes behind `start`, as a number: most comparisons need no more, and no look at the key itself.
-            fileprivate var prefix: UInt64
+            /// The key's bytes behind `start`, as numbers: most comparisons need no more, and no look at the key itself.
+            fileprivate var prefix: Prefix
             fileprivate var chunk: UInt32
             fileprivate var offset: UInt32
             fileprivate var keyCount: UInt32
@@ -17,25 +17,49 @@
 
             fileprivate var keyRange: Range<Int> { Int(offset)..<Int(offset) + Int(keyCount) }
         }
+        fileprivate typealias Prefix = (UInt64, UInt64)
         typealias Position = SortedRuns<Row>.Position
 
         private var chunks: [[UInt8]] = []
+        /// For each of them the batch or segment that it came with, ascending.
+        private var tags: [UInt64] = []
         private var rows = SortedRuns<Row>()
         /// What all keys begin with: those of one family often share much.
         private var start: [UInt8] = []
 
         var isEmpty: Bool { rows.isEmpty }
         var count: Int { rows.runs.reduce(0) { $0 + $1.count } }
-        /// Rows that were written, without the deleted ones.
-        var valueCount: Int { rows.runs.reduce(0) { $0 + $1.count { $0.valueCount >= 0 } } }
+        /// About the memory that it takes.
+        var bytes: Int { chunks.reduce(count * MemoryLayout<Row>.stride) { $0 + $1.count } }
+        var firstTag: UInt64? { tags.first }
 
-        /// The bytes of a batch whose operations will be set next.
-        mutating func hold(_ bytes: [UInt8]) { chunks.append(bytes) }
+        /// A put or delete of the batch with these bytes.
+        mutating func set(_ operation: WriteBatch.Operation, in bytes: [UInt8], tag: UInt64) {
+            if tags.last != tag { hold(bytes, tag: tag) }
+            set(
+                offset: operation.offset, keyCount: operation.keyCount,
+                valueCount: operation.kind == .put ? operation.valueCount : nil)
+        }
+
+        /// Rows that lie one behind the other; deleted ones have no value.
+        mutating func add(_ bytes: [UInt8], sizes: [(key: Int, value: Int?)], tag: UInt64) {
+            hold(bytes, tag: tag)
+            var offset = 0
+            for (key, value) in sizes {
+                set(offset: offset, keyCount: key, valueCount: value)
+                offset += key + (value ?? 0)
+            }
+        }
+
+        private mutating func hold(_ bytes: [UInt8], tag: UInt64) {
+            chunks.append(bytes)
+            tags.append(tag)
+        }
 
         /// A key that lies at `offset` of the bytes held last, and behind it its value; deleted without one.
-        mutating func set(offset: Int, keyCount: Int, valueCount: Int?) {
+        private mutating func set(offset: Int, keyCount: Int, valueCount: Int?) {
             var row = Row(
-                prefix: 0, chunk: UInt32(chunks.count - 1), offset: UInt32(offset), keyCount: UInt32(keyCount),
+                prefix: (0, 0), chunk: UInt32(chunks.count - 1), offset: UInt32(offset), keyCount: UInt32(keyCount),
                 valueCount: valueCount.map { Int32($0) } ?? -1)
             let chunk = chunks[chunks.count - 1]
             let (position, isFound) = chunk.withUnsafeBytes { bytes in
@@ -69,14 +93,23 @@
                 && start.withUnsafeBytes { compareKeys($0, UnsafeRawBufferPointer(rebasing: key[..<$0.count])) == 0 }
         }
 
-        /// Forgets the key of an operation.
-        mutating func forget(_ bytes: [UInt8], _ operation: WriteBatch.Operation) {
-            let (position, isFound) = bytes.withUnsafeBytes {
-                search(UnsafeRawBufferPointer(rebasing: $0[operation.offset..<operation.offset + operation.keyCount]))
-            }
-            guard isFound else { return }
-            _ = rows.remove(
-                from: position, to: SortedRuns<Row>.Position(run: position.run, offset: position.offset + 1))
+        /// Forgets `lower..<upper`; without `upper`, all from `lower` on.
+        mutating func forget(from lower: [UInt8], to upper: [UInt8]?) {
+            if let upper, !lower.lexicographicallyPrecedes(upper) { return }
+            forget(from: lowerBound(lower), to: upper.map { lowerBound($0) } ?? end)
+        }
+
+        mutating func forget(from first: Position, to end: Position) { _ = rows.remove(from: first, to: end) }
+
+        /// Lets go of the bytes among which no row is left.
+        mutating func shed() {
+            var numbers = [UInt32](repeating: .max, count: chunks.count)
+            for run in rows.runs { for row in run { numbers[Int(row.chunk)] = 0 } }
+            let used = numbers.indices.filter { numbers[$0] == 0 }
+            guard used.count < chunks.count else { return }
+            for (new, old) in used.enumerated() { numbers[old] = UInt32(new) }
+            (chunks, tags) = (used.map { chunks[$0] }, used.map { tags[$0] })
+            rows.updateAll { $0.chunk = numbers[Int($0.chunk)] }
         }
 
         func holds(key: UnsafeRawBufferPointer) -> Bool { search(key).isFound }
@@ -90,7 +123,7 @@
         private func search(
             _ key: UnsafeRawBufferPointer, isStarted: Bool
         ) -> (position: Position, isFound: Bool) {
-            let prefix = isStarted ? Self.prefix(of: key, behind: start.count) : 0
+            let prefix = isStarted ? Self.prefix(of: key, behind: start.count) : (0, 0)
             // Through a pointer: looking at a chunk would otherwise hold on to each one that it passes.
             return chunks.withUnsafeBufferPointer { chunks in
                 rows.search { row in
@@ -102,15 +135,15 @@
             }
         }
 
-        /// Eight bytes, the first one the highest; zeros where the key has none. Of keys that begin alike up to there,
+        /// Sixteen bytes, the first one the highest; zeros where the key has none. Of keys that begin alike up to there,
         /// those with different ones are in their order.
         @inline(__always)
-        private static func prefix(of key: UnsafeRawBufferPointer, behind count: Int) -> UInt64 {
-            let rest = key.count - count
-            if rest >= 8 { return UInt64(bigEndian: key.loadUnaligned(fromByteOffset: count, as: UInt64.self)) }
-            var prefix: UInt64 = 0
-            withUnsafeMutableBytes(of: &prefix) { $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: key[count...])) }
-            return UInt64(bigEndian: prefix)
+        private static func prefix(of key: UnsafeRawBufferPointer, behind count: Int) -> Prefix {
+            var prefix: Prefix = (0, 0)
+            withUnsafeMutableBytes(of: &prefix) {
+                $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: key[count..<min(key.count, count + $0.count)]))
+            }
+            return (UInt64(bigEndian: prefix.0), UInt64(bigEndian: prefix.1))
         }
 
         // MARK: - Reading
@@ -147,6 +180,20 @@
             let (position, isFound) = key.withUnsafeBytes { search($0) }
             guard isFound else { return .absent }
             return show(position) { _, value in value.map { .value(Array($0)) } ?? .deleted }
+        }
+
+        /// Rows at even distances; deleted ones have no value.
+        func samples(atMost limit: Int) -> [(key: [UInt8], valueCount: Int?)] {
+            let distance = (count + limit - 1) / limit
+            var (found, offset) = ([(key: [UInt8], valueCount: Int?)](), 0)
+            for run in rows.runs {
+                while offset < run.count {
+                    found.append(show(run[offset]) { (Array($0), $1?.count) })
+                    offset += distance
+                }
+                offset -= run.count
+            }
+            return found
         }
 
         /// Shows every row in order.

@@ -25,6 +25,8 @@ public struct WriteBatch: Sendable {
         }
 
         var isPointwise: Bool { kind == .put || kind == .delete }
+        /// In an overlay, while the rest of its batch is written.
+        var mayWait: Bool { mayLag && isPointwise }
     }
 
     /// One operation, as `forEach` shows it. The buffers live as long as the call.

@@ -499,9 +499,9 @@ public struct ReplicaDriver: Sendable {
             floor = min(floor, snapshot.index)
         }
         floor = min(floor, core.durable)
-        // A quarter of slack, so that a compaction removes much at once; not more, since the log waits for it.
+        // A quarter of slack, so that a compaction removes many at once; not many more, since the log waits for it (decision 0057).
         let isMuch =
-            floor - min(base, floor) > min(configuration.retainedEntries / 4, 4096)
+            floor - min(base, floor) > min(configuration.retainedEntries / 4, 512)
             || appliedBytesTotal - compactedBytes > min(configuration.retainedBytes / 4, 1 << 20)
         guard floor > base, isMuch, let term = core.log.term(at: floor) else { return nil }
         compactedBytes = appliedBytesTotal

@@ -9,13 +9,13 @@
         /// Keys that begin alike, so far that the numbers of their first bytes matter, and then don't any more.
         private func key(_ random: inout SeededRandom, starts: Int) -> [UInt8] {
             func below(_ bound: UInt64) -> UInt64 { random.next() % bound }
-            let start = [UInt8](repeating: 0x6b, count: 20 - Int(below(UInt64(starts))) * 3)
-            return start + (0..<below(11)).map { _ in [0, 1, 0x6b, 0xff][Int(below(4))] }
+            let start = [UInt8](repeating: 0x6b, count: 40 - Int(below(UInt64(starts))) * 6)
+            return start + (0..<below(21)).map { _ in [0, 1, 0x6b, 0xff][Int(below(4))] }
         }
 
         @Test(arguments: 1...5) func rowsAreFoundInOrder(starts: Int) throws {
             var random = SeededRandom(seed: UInt64(starts))
-            var overlay = Overlay()
+            var overlay = Overlay(JournalShape(pieceBytes: 4_000))
             var model: [[UInt8]: [UInt8]?] = [:]
             let family = FamilyID(2)
             for round in 0..<400 {
@@ -52,10 +52,10 @@
                     }
                 #expect(overlay.find(family, asked) == expected)
             }
-            var found: [([UInt8], [UInt8]?)] = []
-            try overlay.forEach { _, key, value in found.append((Array(key), value.map { Array($0) })) }
-            #expect(found.map(\.0) == model.keys.sorted { $0.lexicographicallyPrecedes($1) })
-            for (key, value) in found { #expect(model[key] == .some(value)) }
+            var walk = OverlayWalk(overlay, family, lower: [], upper: nil, reverse: false, .pairs)
+            for (key, value) in model.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+                #expect(walk.take { [Array($0), Array($1)] } == value.map { [key, $0] })
+            }
         }
     }
 #endif

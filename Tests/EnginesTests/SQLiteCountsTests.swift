@@ -7,10 +7,10 @@
         private let counts = SQLiteCounts()
         private let family = FamilyID(3)
 
-        private func puts(_ count: Int, _ family: FamilyID) -> WriteBatch {
-            var batch = WriteBatch()
-            for number in 0..<count { batch.put(family, key: [UInt8(number % 256), UInt8(number / 256)], value: [1]) }
-            return batch
+        private func puts(_ count: Int, _ family: FamilyID) -> SQLiteCounts.Changes {
+            var changes = SQLiteCounts.Changes()
+            for _ in 0..<count { changes.add(family) }
+            return changes
         }
 
         /// Whether it was counted, when a count would answer `keys`.
@@ -35,9 +35,9 @@
 
         @Test func aRangeDeleteEndsACount() throws {
             #expect(try isCounted())
-            var batch = puts(1, FamilyID(4))
-            batch.deleteRange(family, from: [1], to: nil)
-            counts.note(batch)
+            var changes = puts(1, FamilyID(4))
+            changes.add(family, isRange: true)
+            counts.note(changes)
             #expect(try isCounted())
         }
 

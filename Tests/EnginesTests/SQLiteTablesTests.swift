@@ -105,7 +105,7 @@
                     try connection.execute("PRAGMA page_size = \(pageBytes)")
                     try connection.execute("CREATE TABLE \(SQLiteEngine.table(Self.family)) \(Self.earlier)")
                 }
-                let old = try open(path)
+                var old = try open(path)
                 #expect(try old.families() == [Self.family])
                 let rows = rows(3000)
                 try fill(old, rows)
@@ -114,6 +114,9 @@
                 var batch = WriteBatch()
                 for row in rows[500..<600] { batch.delete(Self.family, key: row.key) }
                 try old.write(batch, durability: .synced)
+                // So that the rows are in the table, and not in the journal.
+                try old.close()
+                old = try open(path)
                 let hash = try contents(old)
                 #expect(hash.count == 2900)
 

@@ -14,11 +14,10 @@
             /// Dropped families, whose rows and names go slice by slice (`reclaim`). Snapshots older than `serial` may
             /// still use their handles. There are 8192 handles.
             var dropped: [(family: FamilyID, dbi: MDB_dbi, serial: UInt64)] = []
-            /// Batches, or parts of them, that are visible and not yet in the file.
-            var overlay = Overlay()
-            /// The overlay lies over this transaction; a later one contains it, but for `upcoming`.
-            var base: Int = 0
-            var upcoming = Overlay()
+            /// Batches, or parts of them, that are visible and not yet in their places.
+            var overlay: Overlay
+            /// While a transaction is written: the overlay of whoever sees a later one than `base`.
+            var upcoming: (base: Int, overlay: Overlay)?
             var poison: String?
         }
 
@@ -37,8 +36,13 @@
             try self.init(path: path, readOnly: readOnly, mapBytes: LMDBEnvironment.mapBytes)
         }
 
+        /// With key and checksum a piece fits into a page, and needs no run of free ones.
+        package static let journalShape = JournalShape(pieceBytes: 4_000)
+
         /// `mapBytes`: sizes of the map to try, one after another.
-        package init(path: String, readOnly: Bool, mapBytes: [Int]) throws(EngineError) {
+        package init(
+            path: String, readOnly: Bool, mapBytes: [Int], journal: JournalShape = journalShape
+        ) throws(EngineError) {
             self.path = path
             isReadOnly = readOnly
             mark = try SyncMark(directory: path, isReadOnly: readOnly)
@@ -48,15 +52,14 @@
                 throw .corruption(
                     place: "\(path): the last transaction is \(last), but everything up to \(mark.found) was synced")
             }
-            var initial = State(environment: environment)
+            var initial = State(environment: environment, overlay: Overlay(journal))
             let opened = try environment.openFamilies(readOnly: readOnly)
             initial.families = opened.families
             initial.dropped = opened.dropped.map { ($0.family, $0.dbi, 0) }
-            initial.base = environment.lastTransaction
             if initial.families[Journal.family] != nil {
-                let view = LMDBSnapshot(environment, try environment.beginReading(), initial.families, Overlay())
+                let view = LMDBSnapshot(environment, try environment.beginReading(), initial.families, .none)
                 defer { view.close() }
-                initial.overlay = try Overlay(journaledIn: view)
+                initial.overlay = try Overlay(journal, in: view)
             }
             state = Mutex(initial)
         }
@@ -68,46 +71,43 @@
             return environment
         }
 
-        /// More than the pages of any journal's rows.
-        private static let scarceBytes: UInt64 = 256 << 20
+        /// A copy: nobody waits while a step is made of it.
+        private var overlay: Overlay { state.withLock { $0.overlay } }
 
-        /// In small transactions, each of which uses the pages that earlier ones have freed. One for all needs a free page for each row,
-        /// and who opens a full disk must be able to drop a family.
-        private func placeJournalIfRoomIsScarce(_ environment: LMDBEnvironment) throws(EngineError) {
-            guard state.withLock({ $0.overlay.journalKey != nil }), diskFreeBytes(path) ?? .max < Self.scarceBytes
-            else { return }
-            while let slice = state.withLock({ $0.overlay }).smallSlice {
-                try commitLog(of: WriteBatch(), with: slice, environment, state.withLock { $0.families })
-            }
-        }
-
-        /// Runs one write transaction over the overlay and `body`, and moves the overlay's base behind it.
+        /// Runs one write transaction: the overlay's step, if there is one, and `body`.
         private func commit(
-            _ environment: LMDBEnvironment, _ body: (LMDBTransaction) throws(EngineError) -> Void
+            _ step: Overlay.Step?, _ environment: LMDBEnvironment,
+            _ body: (LMDBTransaction) throws(EngineError) -> Void = { _ in }
         ) throws(EngineError) {
-            try placeJournalIfRoomIsScarce(environment)
-            let (overlay, families) = state.withLock { ($0.overlay, $0.families) }
+            if step?.needsJournal == true { try makeJournal(environment) }
+            let families = state.withLock { state in
+                state.upcoming = step?.after.map { (environment.lastTransaction, $0) }
+                return state.families
+            }
             do throws(EngineError) {
                 try environment.write { (transaction) throws(EngineError) in
-                    try overlay.forEach { (family, key, value) throws(EngineError) in
-                        guard let dbi = families[family] else { return }
-                        if let value {
-                            try transaction.put(dbi, key, value)
-                        } else {
-                            try transaction.delete(dbi, key)
-                        }
-                    }
+                    if let step { try Self.apply(step, transaction, families) }
                     try body(transaction)
                 }
-                state.withLock { state in
-                    state.overlay.removeAll()
-                    // Not the number that the transaction began with: LMDB gives it again if nothing was changed.
-                    state.base = environment.lastTransaction
-                }
-                mark.note(UInt64(environment.lastTransaction))
             } catch {
+                state.withLock { $0.upcoming = nil }
                 throw noted(error)
             }
+            state.withLock { state in
+                if let step { state.overlay.took(step) }
+                state.upcoming = nil
+            }
+            mark.note(UInt64(environment.lastTransaction))
+        }
+
+        /// Closes no handle: whoever needs the journal may be holding that of a dropped family.
+        private func makeJournal(_ environment: LMDBEnvironment) throws(EngineError) {
+            guard state.withLock({ $0.families[Journal.family] == nil }) else { return }
+            var dbi: MDB_dbi = 0
+            try commit(nil, environment) { (transaction) throws(EngineError) in
+                dbi = try transaction.openDatabase(LMDBEnvironment.name(Journal.family), create: true)
+            }
+            state.withLock { $0.families[Journal.family] = dbi }
         }
 
         /// An error of a transaction; after most of them nothing is promised any more.
@@ -128,7 +128,8 @@
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
             guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
-            try locked { (environment) throws(EngineError) in try create(family, environment) }
+            try locked { (environment) throws(EngineError) in try create(family, environment)
+            }
         }
 
         private func create(_ family: FamilyID, _ environment: LMDBEnvironment) throws(EngineError) {
@@ -137,7 +138,7 @@
             let former = state.withLock { $0.dropped.first { $0.family == family } }
             var dbi: MDB_dbi = 0
             try removeNames(environment, except: family)
-            try commit(environment) { (transaction) throws(EngineError) in
+            try commit(overlay.flushing(), environment) { (transaction) throws(EngineError) in
                 if let former { try transaction.empty(former.dbi) }
                 dbi = try transaction.openDatabase(LMDBEnvironment.name(family), create: true)
                 try transaction.unmarkDropped(family)
@@ -157,7 +158,7 @@
             guard !idle.isEmpty else { return }
             var removed: Set<FamilyID> = []
             do throws(EngineError) {
-                try commit(environment) { (transaction) throws(EngineError) in
+                try commit(nil, environment) { (transaction) throws(EngineError) in
                     for old in idle where try transaction.pages(old.dbi) == 0 {
                         removed.insert(old.family)
                         try transaction.remove(old.dbi)
@@ -173,12 +174,13 @@
 
         public func dropFamily(_ family: FamilyID) throws(EngineError) {
             try locked { (environment) throws(EngineError) in
-                try placeJournalIfRoomIsScarce(environment)
                 // Gone from sight first: what waits for it in the overlay is not written any more, and a snapshot that
                 // begins meanwhile must not see the family without it.
                 guard let dbi = state.withLock({ $0.families.removeValue(forKey: family) }) else { return }
                 do throws(EngineError) {
-                    try commit(environment) { (transaction) throws(EngineError) in try transaction.markDropped(family) }
+                    try commit(overlay.flushing(dropping: family), environment) { (transaction) throws(EngineError) in
+                        try transaction.markDropped(family)
+                    }
                 } catch {
                     state.withLock { $0.families[family] = dbi }
                     throw error
@@ -199,7 +201,7 @@
             return try locked { (environment) throws(EngineError) -> Bool in
                 let dropped = state.withLock { $0.dropped }
                 var isDone = true
-                try commit(environment) { (transaction) throws(EngineError) in
+                try commit(nil, environment) { (transaction) throws(EngineError) in
                     for old in dropped {
                         let pages = try transaction.pages(old.dbi)
                         if pages == 0 { continue }
@@ -231,40 +233,34 @@
             try locked { (environment) throws(EngineError) in
                 let families = state.withLock { $0.families }
                 try batch.validate { families[$0] != nil }
-                let course = state.withLock { $0.overlay.course(of: batch, durability) }
-                switch course {
-                case .write: break
-                case .journal:
-                    if families[Journal.family] != nil { return try commitJournal(with: batch, environment, families) }
-                    try create(Journal.family, environment)
-                case .wait, .flushAndWait, .logAndWait:
-                    // If there is no room for what goes into the file, nothing of this batch is kept either.
-                    if case .flushAndWait = course { try commit(environment) { (_) throws(EngineError) in } }
-                    if case .logAndWait = course {
-                        let slice = state.withLock { $0.overlay }.slice(beside: batch)
-                        try commitLog(of: batch, with: slice, environment, families)
+                switch state.withLock({ $0.overlay.course(of: batch, durability) }) {
+                case .write: try settle(batch, environment)
+                case .logAndWait:
+                    try Overlay.sweepingIfThereIsRoom { (sweeps) throws(EngineError) in
+                        try commit(overlay.logging(batch, sweeps: sweeps), environment)
                     }
-                    state.withLock { $0.overlay.add(batch, durability) }
-                    return
-                }
-                try commit(environment) { (transaction) throws(EngineError) in
-                    try Self.apply(batch, transaction, families) { _ in true }
+                case .flushAndWait:
+                    // If there is no room for what goes into the file, nothing of this batch is kept either.
+                    try settle(WriteBatch(), environment)
+                    fallthrough
+                case .wait: state.withLock { $0.overlay.add(batch, durability) }
                 }
             }
         }
 
+        /// Makes the batch durable, and all before it.
+        private func settle(_ batch: WriteBatch, _ environment: LMDBEnvironment) throws(EngineError) {
+            try Overlay.sweepingIfThereIsRoom { (sweeps) throws(EngineError) in
+                try commit(overlay.writing(batch, sweeps: sweeps), environment)
+            }
+        }
+
         private static func apply(
-            _ batch: WriteBatch, _ transaction: LMDBTransaction, _ families: FamilyMap<MDB_dbi>,
-            _ isWanted: (WriteBatch.Operation) -> Bool
+            _ step: Overlay.Step, _ transaction: LMDBTransaction, _ families: FamilyMap<MDB_dbi>
         ) throws(EngineError) {
-            var last: (family: FamilyID, dbi: MDB_dbi)?
-            try batch.forEachOperation { (operation, key, value) throws(EngineError) in
-                guard isWanted(operation) else { return }
-                if last?.family != operation.family {
-                    last = families[operation.family].map { (operation.family, $0) }
-                }
-                guard let dbi = last?.dbi else { return }
-                switch operation.kind {
+            try step.forEach { (kind, family, key, value) throws(EngineError) in
+                guard let dbi = families[family] else { return }
+                switch kind {
                 case .put: try transaction.put(dbi, key, value)
                 case .delete: try transaction.delete(dbi, key)
                 case .deleteRange: try transaction.deleteRange(dbi, key, value)
@@ -273,62 +269,10 @@
             }
         }
 
-        /// Commits what may not lag, under an overlay that stays.
-        private func commitLog(
-            of batch: WriteBatch, with slice: Overlay.Slice, _ environment: LMDBEnvironment,
-            _ families: FamilyMap<MDB_dbi>
-        ) throws(EngineError) {
-            try commit(under: slice, environment) { (transaction) throws(EngineError) in
-                try Self.apply(slice.rows, transaction, families) { _ in true }
-                try Self.apply(batch, transaction, families) { !$0.mayLag }
-            }
-        }
-
-        /// Runs one write transaction under an overlay that stays, but for the slice that `body` places.
-        private func commit(
-            under slice: Overlay.Slice, _ environment: LMDBEnvironment,
-            _ body: (LMDBTransaction) throws(EngineError) -> Void
-        ) throws(EngineError) {
-            let before = state.withLock { state in
-                defer { state.base = environment.lastTransaction + 1 }
-                return state.base
-            }
-            do throws(EngineError) {
-                try environment.write(body)
-                state.withLock { state in
-                    state.base = environment.lastTransaction
-                    state.overlay.placed(slice)
-                }
-                mark.note(UInt64(environment.lastTransaction))
-            } catch {
-                state.withLock { $0.base = before }
-                throw noted(error)
-            }
-        }
-
-        private func commitJournal(
-            with batch: WriteBatch, _ environment: LMDBEnvironment, _ families: FamilyMap<MDB_dbi>
-        ) throws(EngineError) {
-            let (rows, after) = state.withLock { $0.overlay }.journaling(batch)
-            state.withLock { $0.upcoming = after }
-            defer { state.withLock { $0.upcoming = Overlay() } }
-            do throws(EngineError) {
-                try environment.write { (transaction) throws(EngineError) in
-                    try Self.apply(rows, transaction, families) { _ in true }
-                }
-            } catch {
-                throw noted(error)
-            }
-            state.withLock { ($0.overlay, $0.base) = (after, environment.lastTransaction) }
-            mark.note(UInt64(environment.lastTransaction))
-        }
-
         public func sync() throws(EngineError) {
             try locked { (environment) throws(EngineError) in
-                // What a reader has in its overlay is of the journal.
-                if !isReadOnly, state.withLock({ !$0.overlay.isEmpty }) {
-                    try commit(environment) { (_) throws(EngineError) in }
-                }
+                if overlay.isDurable { return }
+                try settle(WriteBatch(), environment)
             }
         }
 
@@ -338,9 +282,8 @@
             let environment = try opened()
             return try state.withLock { (state) throws(EngineError) -> LMDBSnapshot in
                 let transaction = try environment.beginReading()
-                // A commit may have ended between its transaction and the reset of the overlay: what it wrote is
-                // in this transaction already.
-                let overlay = transaction.id > state.base ? state.upcoming : state.overlay
+                // A commit may have ended, and the overlay not have heard of it yet.
+                let overlay = state.upcoming.flatMap { transaction.id > $0.base ? $0.overlay : nil } ?? state.overlay
                 return LMDBSnapshot(environment, transaction, state.families, overlay)
             }
         }
@@ -375,8 +318,8 @@
                     }
                 }
                 // A deletion that waits must not come after.
-                if isLast || state.withLock({ $0.overlay[family] != nil }) { return try commit(environment, put) }
-                try commit(under: Overlay.Slice(), environment, put)
+                try commit(
+                    isLast || overlay.concerns(family) ? overlay.flushing(placing: family) : nil, environment, put)
             }
         }
 
@@ -411,7 +354,14 @@
         public func close() throws(EngineError) {
             guard state.withLock({ $0.environment != nil }) else { return }
             defer { state.withLock { $0.environment = nil } }
-            if !isReadOnly, state.withLock({ $0.poison }) == nil { try sync() }
+            guard !isReadOnly, state.withLock({ $0.poison }) == nil else { return }
+            try sync()
+            try Overlay.sweepToTheEnd { () throws(EngineError) in
+                try locked { (environment) throws(EngineError) in
+                    if overlay.hasJournal { try commit(overlay.sweeping(), environment) }
+                    return overlay.hasJournal
+                }
+            }
         }
     }
 

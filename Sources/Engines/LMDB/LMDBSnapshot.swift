@@ -28,7 +28,7 @@
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
             // Whoever writes next would have to copy what is still looked at.
-            overlay = Overlay()
+            overlay = .none
             environment.endReading(transaction, serial: serial)
         }
 
@@ -64,7 +64,7 @@
             _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
         ) throws(EngineError) -> any Cursor {
             try LMDBCursor(
-                self, try database(family), overlay[family] ?? RowOverlay(), lower: lower, upper: upper,
+                self, try database(family), overlay, family, lower: lower, upper: upper,
                 reverse: reverse, contents)
         }
 
@@ -89,11 +89,17 @@
 
         func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
             var statistics = MDB_stat()
-            try lmdbCheck(mdb_stat(transaction, try database(family), &statistics), "\(family)")
+            let dbi = try database(family)
+            try lmdbCheck(mdb_stat(transaction, dbi, &statistics), "\(family)")
             let pages = statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
-            let waiting = overlay[family]?.valueCount ?? 0
-            return FamilyStatistics(
-                keys: UInt64(statistics.ms_entries + waiting), bytes: UInt64(pages) * UInt64(statistics.ms_psize))
+            let inFile = FamilyStatistics(
+                keys: UInt64(statistics.ms_entries), bytes: UInt64(pages) * UInt64(statistics.ms_psize))
+            return try overlay.statistics(of: family, inFile: inFile) { key in
+                key.withUnsafeBytes { bytes in
+                    var (key, value) = (MDB_val(bytes), MDB_val())
+                    return mdb_get(transaction, dbi, &key, &value) == MDB_SUCCESS
+                }
+            }
         }
     }
 
@@ -117,12 +123,13 @@
         private(set) var valueBytesRead = 0
 
         init(
-            _ owner: LMDBSnapshot, _ dbi: MDB_dbi, _ overlay: RowOverlay, lower: [UInt8], upper: [UInt8]?,
+            _ owner: LMDBSnapshot, _ dbi: MDB_dbi, _ overlay: Overlay, _ family: FamilyID, lower: [UInt8],
+            upper: [UInt8]?,
             reverse: Bool, _ contents: CursorContents
         ) throws(EngineError) {
             self.owner = owner
             self.contents = contents
-            walk = OverlayWalk(overlay, lower: lower, upper: upper, reverse: reverse, contents)
+            walk = OverlayWalk(overlay, family, lower: lower, upper: upper, reverse: reverse, contents)
             self.lower = lower
             self.upper = upper
             self.reverse = reverse

@@ -27,7 +27,7 @@
 
         /// What is done to a family over and over.
         package enum Purpose: UInt8 {
-            case put, delete, deleteRange, deleteToEnd, get, load
+            case put, delete, deleteRange, deleteToEnd, get, has, load
 
             func sql(_ table: String) -> String {
                 switch self {
@@ -38,6 +38,7 @@
                 case .deleteRange: "DELETE FROM \(table) WHERE k >= ?1 AND k < ?2"
                 case .deleteToEnd: "DELETE FROM \(table) WHERE k >= ?1"
                 case .get: "SELECT v, c FROM \(table) WHERE k = ?1"
+                case .has: "SELECT 1 FROM \(table) WHERE k = ?1"
                 case .load: "INSERT OR REPLACE INTO \(table) SELECT k, v, c FROM \(SQLiteFeed.table)"
                 }
             }

@@ -16,25 +16,25 @@
         private static let tolerance: UInt64 = 20
         private let entries = Mutex<[FamilyID: Entry]>([:])
 
-        /// A batch has been written.
-        package func note(_ batch: WriteBatch) {
+        /// What a transaction does to the file, by runs of operations on one family.
+        package struct Changes {
+            fileprivate var runs: [(family: FamilyID, count: UInt64, isCleared: Bool)] = []
+
+            package init() {}
+
+            package mutating func add(_ family: FamilyID, count: Int = 1, isRange: Bool = false) {
+                if runs.last?.family != family { runs.append((family, 0, false)) }
+                runs[runs.count - 1].count += UInt64(count)
+                if isRange { runs[runs.count - 1].isCleared = true }
+            }
+        }
+
+        package func note(_ changes: Changes) {
             entries.withLock { entries in
-                // A family's entry is looked up once for a run of its operations.
-                var (family, written, isCleared) = (FamilyID(0), UInt64(0), false)
-                func add() {
-                    guard written > 0 else { return }
-                    entries[family, default: Entry()].written += written
+                for (family, count, isCleared) in changes.runs {
+                    entries[family, default: Entry()].written += count
                     if isCleared { entries[family]?.counted = nil }
                 }
-                for operation in batch.operations {
-                    if operation.family != family {
-                        add()
-                        (family, written, isCleared) = (operation.family, 0, false)
-                    }
-                    written += 1
-                    if operation.kind == .deleteRange || operation.kind == .deleteToEnd { isCleared = true }
-                }
-                add()
             }
         }
 

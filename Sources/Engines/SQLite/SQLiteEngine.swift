@@ -15,6 +15,12 @@
             var isSyncing = true
         }
 
+        private struct Waiting {
+            var overlay: Overlay
+            /// While a transaction is written: the overlay of whoever sees more steps than `base`.
+            var upcoming: (base: Int64, overlay: Overlay)?
+        }
+
         private let path: String
         private let file: String
         private let isReadOnly: Bool
@@ -22,9 +28,7 @@
         private let state: Mutex<State>
         /// What waits to be written. Changed only by who has `state`; never held while the file is written, so that
         /// snapshots don't wait for the disk.
-        private let overlay = Mutex(Overlay())
-        /// The overlay of whoever sees the journal that is being written. Taken behind `overlay`, where both are.
-        private let upcoming = Mutex<Overlay?>(nil)
+        private let waiting: Mutex<Waiting>
         /// The order in which writers get `state`.
         private let turns = TurnLock()
         let loadPace = LoadPace()
@@ -47,8 +51,14 @@
             try self.init(path: path, readOnly: readOnly, busyTimeout: SQLiteConnection.busyTimeout)
         }
 
+        /// The pages of a large value are given back without being written again, unlike those of small ones.
+        package static let journalShape = JournalShape(pieceBytes: 1 << 20)
+
         /// - Parameter busyTimeout: how long a write waits for another connection's, in milliseconds.
-        package init(path: String, readOnly: Bool = false, busyTimeout: Int32) throws(EngineError) {
+        package init(
+            path: String, readOnly: Bool = false, busyTimeout: Int32, journal: JournalShape = journalShape
+        ) throws(EngineError) {
+            waiting = Mutex(Waiting(overlay: Overlay(journal)))
             self.busyTimeout = busyTimeout
             self.path = path
             isReadOnly = readOnly
@@ -89,15 +99,15 @@
                 checkpointer = try SQLiteCheckpointer(file: file, turns: turns, log: log, fault: fault)
             }
             state = Mutex(initial)
-            if initial.families.contains(Journal.family) { try readJournal() }
+            if initial.families.contains(Journal.family) { try readJournal(journal) }
         }
 
-        private func readJournal() throws(EngineError) {
+        private func readJournal(_ shape: JournalShape) throws(EngineError) {
             do throws(EngineError) {
                 let view = try snapshot()
                 defer { view.close() }
-                let found = try Overlay(journaledIn: view)
-                overlay.withLock { $0 = found }
+                let found = try Overlay(shape, in: view)
+                waiting.withLock { $0.overlay = found }
             } catch {
                 fault.note(error)
                 try? close()
@@ -106,54 +116,6 @@
         }
 
         deinit { if let scratch { removeTree(scratch, itself: true) } }
-
-        /// What a process left that was killed may be in the system's cache alone, and SQLite shows it as if it were on the
-        /// disk: nothing would sync it before the next commit. If it was killed because a sync had failed, another one would
-        /// succeed and write nothing, since the system tells of such pages once. So all of the log is written into the file,
-        /// as new pages.
-        ///
-        /// The file itself must never be opened beside SQLite: whoever closes it takes away the locks of the whole process
-        /// (POSIX), and the next program that looks into the file would delete the log of a running node.
-        private static func syncFound(_ writer: SQLiteConnection, _ file: String, _ log: SQLiteLog) throws(EngineError)
-        {
-            if fileExists("\(file)-wal") { try syncFile("\(file)-wal") }
-            do throws(EngineError) {
-                let (frames, moved) = try writer.moveLog()
-                // Who reads in it now keeps some of it there: that has been synced.
-                if frames == moved { log.willReset() }
-            } catch {
-                // On a full disk the log stays as it is.
-                guard case .noSpace = error else { throw error }
-            }
-        }
-
-        private static func configure(_ writer: SQLiteConnection, isNew: Bool) throws(EngineError) {
-            // Before the first table: the page size is fixed with it.
-            if isNew { try writer.execute("PRAGMA page_size = 4096") }
-            try writer.execute("PRAGMA journal_mode = WAL")
-            try writer.execute("PRAGMA synchronous = FULL")
-            // They would run inside a commit; `SQLiteCheckpointer` makes them beside the commits.
-            try writer.execute("PRAGMA wal_autocheckpoint = 0")
-            try writer.execute("PRAGMA journal_size_limit = 67108864")
-            // Debian turns this on: every deleted byte would be overwritten with zeros.
-            try writer.execute("PRAGMA secure_delete = OFF")
-            try writer.execute("CREATE TABLE IF NOT EXISTS meta (k TEXT PRIMARY KEY, v INTEGER) WITHOUT ROWID")
-        }
-
-        /// The file and its log under other names, so that SQLite makes its -shm file there. A connection that only
-        /// reads writes to neither.
-        private static func linkIntoScratch(_ original: String) throws(EngineError) -> String {
-            let scratch = try makeScratchDirectory()
-            do throws(EngineError) {
-                for suffix in ["", "-wal"] where fileExists(original + suffix) {
-                    try linkOrCopy(original + suffix, to: "\(scratch)/engine.db\(suffix)")
-                }
-            } catch {
-                removeTree(scratch, itself: true)
-                throw error
-            }
-            return scratch
-        }
 
         package static func table(_ family: FamilyID) -> String { "f\(family.rawValue)" }
 
@@ -165,18 +127,6 @@
         }
 
         private static let droppedPrefix = "dropped"
-
-        private static func listTables(_ connection: SQLiteConnection) throws(EngineError) -> [String] {
-            let statement = try connection.prepare("SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name")
-            defer { sqlite3_finalize(statement) }
-            var names: [String] = []
-            while true {
-                let code = sqlite3_step(statement)
-                try connection.check(code, "listing tables")
-                guard code == SQLITE_ROW else { return names }
-                names.append(String(cString: sqlite3_column_text(statement, 0)))
-            }
-        }
 
         /// The writing connection, alone. What fails inside poisons the engine, except for want of space.
         private func locked<Result>(
@@ -210,7 +160,7 @@
                 try body()
                 if synced, sqlite3_total_changes64(writer.raw) == changes {
                     // A commit that changes nothing syncs nothing, and with it nothing of what came before.
-                    try run(writer, Self.countSync)
+                    try run(writer, Self.countStep)
                 }
                 try run(writer, "COMMIT")
                 if synced, writer.hasCommitted { log.noteSync(frames: writer.logFrames) }
@@ -222,18 +172,47 @@
             }
         }
 
-        /// Writes what waits, in a transaction of its own: a reader that begins before the overlay is emptied sees the
-        /// same rows twice, and never newer ones under them.
-        private func flush(_ writer: SQLiteConnection, _ state: inout State, synced: Bool) throws(EngineError) {
-            let waiting = overlay.withLock { $0 }
-            // What a reader has in its overlay is of the journal.
-            guard !waiting.isEmpty, !isReadOnly else { return }
-            try transaction(writer, &state, synced: synced) { () throws(EngineError) in
-                try waiting.forEach { (family, key, value) throws(EngineError) in
-                    try Self.apply(value == nil ? .delete : .put, family, key, value ?? key, writer)
+        /// A copy: nobody waits while a step is made of it.
+        private var overlay: Overlay { waiting.withLock { $0.overlay } }
+
+        /// Counts the transactions that a reader must know of, and those that would otherwise change nothing.
+        private static let countStep = "INSERT INTO meta VALUES ('syncs', 1) ON CONFLICT (k) DO UPDATE SET v = v + 1"
+        static let steps = "SELECT v FROM meta WHERE k = 'syncs'"
+
+        /// One transaction: the overlay's step, and `body`.
+        private func commit(
+            _ step: Overlay.Step, _ writer: SQLiteConnection, _ state: inout State, synced: Bool,
+            _ body: () throws(EngineError) -> Void = {}
+        ) throws(EngineError) {
+            if step.needsJournal, !state.families.contains(Journal.family) {
+                try transaction(writer, &state, synced: false) { () throws(EngineError) in
+                    try writer.execute(Self.makingTable(Self.table(Journal.family)))
                 }
+                state.families.insert(Journal.family)
             }
-            overlay.withLock { $0.removeAll() }
+            var changes = SQLiteCounts.Changes()
+            do throws(EngineError) {
+                try transaction(writer, &state, synced: synced) { () throws(EngineError) in
+                    if let after = step.after, !(after.isEmpty && overlay.isEmpty) {
+                        let base = try writer.integer(Self.steps)
+                        waiting.withLock { $0.upcoming = (base, after) }
+                        try run(writer, Self.countStep)
+                    }
+                    try step.forEach { (kind, family, key, value) throws(EngineError) in
+                        try Self.apply(kind, family, key, value, writer)
+                        changes.add(family, isRange: kind == .deleteRange || kind == .deleteToEnd)
+                    }
+                    try body()
+                }
+            } catch {
+                waiting.withLock { $0.upcoming = nil }
+                throw error
+            }
+            waiting.withLock { waiting in
+                waiting.overlay.took(step)
+                waiting.upcoming = nil
+            }
+            counts.note(changes)
         }
 
         private func run(_ connection: SQLiteConnection, _ sql: String) throws(EngineError) {
@@ -251,26 +230,22 @@
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
             guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
-            try locked { (writer, state) throws(EngineError) in try create(family, writer, &state) }
-        }
-
-        private func create(_ family: FamilyID, _ writer: SQLiteConnection, _ state: inout State) throws(EngineError) {
-            if state.families.contains(family) { return }
-            try flush(writer, &state, synced: false)
-            try transaction(writer, &state, synced: true) { () throws(EngineError) in
-                try writer.execute(Self.makingTable(Self.table(family)))
+            try locked { (writer, state) throws(EngineError) in
+                if state.families.contains(family) { return }
+                try commit(overlay.flushing(), writer, &state, synced: true) { () throws(EngineError) in
+                    try writer.execute(Self.makingTable(Self.table(family)))
+                }
+                state.families.insert(family)
             }
-            state.families.insert(family)
         }
 
         /// The table gets another name, under which nobody looks for it.
         public func dropFamily(_ family: FamilyID) throws(EngineError) {
             try locked { (writer, state) throws(EngineError) in
                 guard state.families.contains(family) else { return }
-                try flush(writer, &state, synced: false)
                 state.dropSerial += 1
                 let name = "\(Self.droppedPrefix)\(state.dropSerial)"
-                try transaction(writer, &state, synced: true) { () throws(EngineError) in
+                try commit(overlay.flushing(dropping: family), writer, &state, synced: true) { () throws(EngineError) in
                     try writer.execute("ALTER TABLE \(Self.table(family)) RENAME TO \(name)")
                 }
                 writer.forgetFamilies()
@@ -354,35 +329,26 @@
             loadPace.noteWrite()
             try locked { (writer, state) throws(EngineError) in
                 try batch.validate { state.families.contains($0) }
-                let course = overlay.withLock { $0.course(of: batch, durability) }
-                switch course {
-                case .journal where state.families.contains(Journal.family):
-                    let (rows, after) = overlay.withLock { $0 }.journaling(batch)
-                    upcoming.withLock { $0 = after }
-                    defer { upcoming.withLock { $0 = nil } }
-                    try write(rows, writer, &state, synced: durability != .buffered)
-                    overlay.withLock { $0 = after }
-                case .write, .journal:
-                    if course == .journal { try create(Journal.family, writer, &state) }
-                    try flush(writer, &state, synced: false)
-                    if batch.isEmpty {
-                        if durability == .synced { try commitMark(writer, &state) }
-                    } else {
-                        try write(batch, writer, &state, synced: durability != .buffered)
+                switch waiting.withLock({ $0.overlay.course(of: batch, durability) }) {
+                case .write: try settle(batch, writer, &state, synced: durability != .buffered)
+                case .logAndWait:
+                    try Overlay.sweepingIfThereIsRoom { (sweeps) throws(EngineError) in
+                        try commit(overlay.logging(batch, sweeps: sweeps), writer, &state, synced: true)
                     }
-                case .wait, .flushAndWait, .logAndWait:
-                    if case .flushAndWait = course { try flush(writer, &state, synced: false) }
-                    if case .logAndWait = course {
-                        let slice = overlay.withLock { $0 }.slice(beside: batch)
-                        try transaction(writer, &state, synced: true) { () throws(EngineError) in
-                            try Self.apply(slice.rows, writer) { _ in true }
-                            try Self.apply(batch, writer) { !$0.mayLag }
-                        }
-                        overlay.withLock { $0.placed(slice) }
-                    }
-                    overlay.withLock { $0.add(batch, durability) }
+                case .flushAndWait:
+                    try settle(WriteBatch(), writer, &state, synced: false)
+                    fallthrough
+                case .wait: waiting.withLock { $0.overlay.add(batch, durability) }
                 }
-                counts.note(batch)
+            }
+        }
+
+        /// Puts the batch into the file, and all before it.
+        private func settle(_ batch: WriteBatch, _ writer: SQLiteConnection, _ state: inout State, synced: Bool)
+            throws(EngineError)
+        {
+            try Overlay.sweepingIfThereIsRoom { (sweeps) throws(EngineError) in
+                try commit(overlay.writing(batch, sweeps: sweeps), writer, &state, synced: synced)
             }
         }
 
@@ -399,30 +365,16 @@
                 guard state.families.contains(family) else { throw .familyMissing(family) }
                 try rows.validate { $0 == family }
                 // A deletion that waits must not come after. What waits of others would cost more pages than each slice.
-                if synced || overlay.withLock({ $0[family] != nil }) { try flush(writer, &state, synced: false) }
-                try transaction(writer, &state, synced: synced) { () throws(EngineError) in
+                let step = synced || overlay.concerns(family) ? overlay.flushing(placing: family) : Overlay.Step()
+                try commit(step, writer, &state, synced: synced) { () throws(EngineError) in
                     let insert = try writer.statement(.load, family)
                     try rows.withOperations { (operations, bytes) throws(EngineError) in
                         try writer.run(insert, loading: SQLiteSlice(operations, bytes))
                     }
                 }
-                counts.note(rows)
-            }
-        }
-
-        private func write(
-            _ batch: WriteBatch, _ writer: SQLiteConnection, _ state: inout State, synced: Bool
-        ) throws(EngineError) {
-            try transaction(writer, &state, synced: synced) { () throws(EngineError) in
-                try Self.apply(batch, writer) { _ in true }
-            }
-        }
-
-        private static func apply(
-            _ batch: WriteBatch, _ writer: SQLiteConnection, _ isWanted: (WriteBatch.Operation) -> Bool
-        ) throws(EngineError) {
-            try batch.forEachOperation { (operation, key, value) throws(EngineError) in
-                if isWanted(operation) { try apply(operation.kind, operation.family, key, value, writer) }
+                var changes = SQLiteCounts.Changes()
+                changes.add(family, count: rows.count)
+                counts.note(changes)
             }
         }
 
@@ -451,19 +403,9 @@
             try writer.check(code, "write")
         }
 
-        private static let countSync = "INSERT INTO meta VALUES ('syncs', 1) ON CONFLICT (k) DO UPDATE SET v = v + 1"
-
-        /// A commit that syncs the log, and with it every commit before.
-        private func commitMark(_ writer: SQLiteConnection, _ state: inout State) throws(EngineError) {
-            try transaction(writer, &state, synced: true) { () throws(EngineError) in
-                try run(writer, Self.countSync)
-            }
-        }
-
         public func sync() throws(EngineError) {
             try locked { (writer, state) throws(EngineError) in
-                try flush(writer, &state, synced: false)
-                try commitMark(writer, &state)
+                try settle(WriteBatch(), writer, &state, synced: true)
             }
         }
 
@@ -472,18 +414,18 @@
         public func snapshot() throws(EngineError) -> any ReadSnapshot {
             guard !readers.isClosed else { throw .closed }
             let connection = try readers.take()
-            let (waiting, next): (Overlay, Overlay?)
+            let found: Waiting
             do throws(EngineError) {
                 // Between the two nothing may leave the overlay for the file.
-                (waiting, next) = try overlay.withLock { (overlay) throws(EngineError) in
+                found = try waiting.withLock { (waiting) throws(EngineError) in
                     try connection.beginReading()
-                    return (overlay, upcoming.withLock { $0 })
+                    return waiting
                 }
             } catch {
                 readers.give(connection)
                 throw error
             }
-            return try SQLiteSnapshot(connection, readers, waiting, or: next)
+            return try SQLiteSnapshot(connection, readers, found.overlay, or: found.upcoming)
         }
 
         // MARK: - Movement
@@ -515,7 +457,7 @@
 
         public func checkpoint(to directory: String) throws(EngineError) {
             guard !readers.isClosed else { throw .closed }
-            try locked { (writer, state) throws(EngineError) in try flush(writer, &state, synced: false) }
+            if !isReadOnly { try sync() }
             guard mkdir(directory, 0o700) == 0 else { throw ioError("creating \(directory)") }
             let source = try readers.take()
             defer { readers.give(source) }
@@ -533,18 +475,26 @@
 
         public func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
             guard !readers.isClosed else { throw .closed }
-            return try counts.statistics(of: family) { () throws(EngineError) in
-                let connection = try readers.take()
-                defer { readers.give(connection) }
-                let table = Self.table(family)
-                do throws(EngineError) {
-                    return FamilyStatistics(
+            let connection = try readers.take()
+            defer { readers.give(connection) }
+            let table = Self.table(family)
+            do throws(EngineError) {
+                let inFile = try counts.statistics(of: family) { () throws(EngineError) in
+                    FamilyStatistics(
                         keys: UInt64(try connection.integer("SELECT count(*) FROM \(table)")),
                         bytes: UInt64(
                             try connection.integer("SELECT coalesce(sum(length(k) + length(v)), 0) FROM \(table)")))
-                } catch {
-                    throw SQLiteSnapshot.missing(family, error)
                 }
+                return try overlay.statistics(of: family, inFile: inFile) { (key) throws(EngineError) in
+                    let statement = try connection.statement(.has, family)
+                    defer { sqlite3_reset(statement) }
+                    return key.withUnsafeBytes { bytes in
+                        connection.bind(statement, 1, bytes)
+                        return sqlite3_step(statement) == SQLITE_ROW
+                    }
+                }
+            } catch {
+                throw SQLiteSnapshot.missing(family, error)
             }
         }
 
@@ -560,7 +510,7 @@
 
         public func compact() throws(EngineError) {
             try locked { (writer, state) throws(EngineError) in
-                try flush(writer, &state, synced: false)
+                if !overlay.isDurable { try commit(overlay.flushing(), writer, &state, synced: false) }
                 // Open snapshots keep the log from being cut; waiting for them would hold up every writer.
                 guard log.willReset() else { return }
                 sqlite3_busy_timeout(writer.raw, 0)
@@ -582,7 +532,14 @@
                 // What stays in the log stays noted.
                 if !fault.isFound { _ = checkpointer?.finish() }
             }
-            if !isReadOnly, !fault.isFound { try sync() }
+            guard !isReadOnly, !fault.isFound else { return }
+            try sync()
+            try Overlay.sweepToTheEnd { () throws(EngineError) in
+                try locked { (writer, state) throws(EngineError) in
+                    if overlay.hasJournal { try commit(overlay.sweeping(), writer, &state, synced: false) }
+                    return overlay.hasJournal
+                }
+            }
         }
     }
 #endif

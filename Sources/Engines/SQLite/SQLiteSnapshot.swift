@@ -9,15 +9,16 @@
         private var overlay: Overlay
         private let isClosed = Atomic<Bool>(false)
 
-        /// - Parameter upcoming: the overlay, if the transaction sees its journal.
+        /// - Parameter upcoming: the overlay, if the transaction sees more steps than `base`.
         init(
-            _ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: Overlay, or upcoming: Overlay?
+            _ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: Overlay,
+            or upcoming: (base: Int64, overlay: Overlay)?
         ) throws(EngineError) {
             self.connection = connection
             self.readers = readers
             self.overlay = overlay
-            if let upcoming, let key = upcoming.journalKey, try get(Journal.family, key: key) != nil {
-                self.overlay = upcoming
+            if let upcoming, try connection.integer(SQLiteEngine.steps) > upcoming.base {
+                self.overlay = upcoming.overlay
             }
         }
 
@@ -26,7 +27,7 @@
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
             // Whoever writes next would have to copy what is still looked at.
-            overlay = Overlay()
+            overlay = .none
             readers.give(connection)
         }
 
@@ -72,7 +73,7 @@
             if isClosed.load(ordering: .relaxed) { throw .closed }
             do throws(EngineError) {
                 return try SQLiteCursor(
-                    self, connection, SQLiteEngine.table(family), overlay[family] ?? RowOverlay(), lower: lower,
+                    self, connection, family, overlay, lower: lower,
                     upper: upper, reverse: reverse, contents)
             } catch {
                 throw Self.missing(family, error)
@@ -95,18 +96,19 @@
         private var isOnRow = false
 
         init(
-            _ owner: SQLiteSnapshot, _ connection: SQLiteConnection, _ table: String, _ overlay: RowOverlay,
+            _ owner: SQLiteSnapshot, _ connection: SQLiteConnection, _ family: FamilyID, _ overlay: Overlay,
             lower: [UInt8], upper: [UInt8]?, reverse: Bool, _ contents: CursorContents
         ) throws(EngineError) {
             self.owner = owner
             self.contents = contents
-            walk = OverlayWalk(overlay, lower: lower, upper: upper, reverse: reverse, contents)
+            walk = OverlayWalk(overlay, family, lower: lower, upper: upper, reverse: reverse, contents)
             self.connection = connection
             let end = upper == nil ? "" : " AND k < ?2"
             // SQLite reads the overflow pages of a row for the columns that are asked for; the key is never on one.
             let columns = contents == .pairs ? "k, v, c" : "k"
             statement = try connection.prepare(
-                "SELECT \(columns) FROM \(table) WHERE k >= ?1\(end) ORDER BY k\(reverse ? " DESC" : "")")
+                "SELECT \(columns) FROM \(SQLiteEngine.table(family)) WHERE k >= ?1\(end) ORDER BY k\(reverse ? " DESC" : "")"
+            )
             bounds = UnsafeMutableRawBufferPointer.allocate(
                 byteCount: max(1, lower.count + (upper?.count ?? 0)), alignment: 1)
             bounds.copyBytes(from: lower + (upper ?? []))
