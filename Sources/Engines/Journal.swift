@@ -10,7 +10,17 @@
         /// A slice writes the pages above its rows too, so it is worth waiting for so many bytes of them.
         var sliceBytesMin: Int { min(48 << 10, waitingBytes / 16) }
 
-        package init(pieceBytes: Int, waitingBytes: Int = 16 << 20) {
+        /// Of the disk; `nil`: the engine looks itself.
+        var freeBytes: (@Sendable () -> UInt64?)?
+
+        func on(_ directory: String) -> JournalShape {
+            var shape = self
+            shape.freeBytes = freeBytes ?? { diskFreeBytes(directory) }
+            return shape
+        }
+
+        package init(pieceBytes: Int, waitingBytes: Int = 16 << 20, freeBytes: (@Sendable () -> UInt64?)? = nil) {
+            self.freeBytes = freeBytes
             self.pieceBytes = pieceBytes
             self.waitingBytes = waitingBytes
         }
@@ -52,10 +62,14 @@
         /// That of a file which has just been opened, and has the journal's family.
         init(_ shape: JournalShape, in view: any ReadView) throws(EngineError) {
             self.shape = shape
-            try JournalSegment.read(in: view) { (serial, segment) throws(EngineError) in
+            let bounds = try JournalSegment.read(in: view) { (serial, segment) throws(EngineError) in
                 if segments.isEmpty { segments = serial..<serial }
                 guard serial == segments.upperBound else { throw .corruption(place: "the journal lacks a segment") }
                 try take(segment)
+            }
+            // Directories of format 3 don't say which there are, and have one at most.
+            guard bounds.map({ $0 == JournalSegment.bounds(segments) }) ?? (segments.count <= 1) else {
+                throw .corruption(place: "the journal lacks a segment")
             }
             shed()
         }
@@ -66,6 +80,14 @@
         /// Whoever opens the file may find rows of the family here, also such as have been placed.
         func mentions(_ family: FamilyID) -> Bool { lastSegments[family] ?? 0 >= segments.lowerBound }
 
+        private var freeBytes: UInt64 { shape.freeBytes?() ?? .max }
+
+        /// On a disk that gets full no rows are added: they would need their room later, and deletions give none back.
+        var takesRows: Bool { freeBytes >= 256 << 20 }
+
+        /// The last of a disk is left for votes, deletions and drops.
+        var mayBePlacedAtOnce: Bool { !isEmpty && freeBytes >= 8 << 20 }
+
         // MARK: - Growing
 
         /// Adds its pieces to the batch.
@@ -74,6 +96,7 @@
         mutating func append(_ segment: JournalSegment, sweeps: Bool, by batch: inout WriteBatch) {
             segment.write(as: segments.upperBound, pieceBytes: shape.pieceBytes, by: &batch)
             do throws(EngineError) { try take(segment) } catch { invariant(false, "a new segment: \(error)") }
+            JournalSegment.note(segments, by: &batch)
             let size = Self.size(of: segment)
             if sweeps, segment.hasRows, owed >= shape.sliceBytesMin {
                 place(bytes: min(owed, 4 * max(size, shape.sliceBytesMin)), by: &batch)
@@ -148,28 +171,33 @@
         /// In step with the rows that come, so that nobody waits for much.
         mutating func placeDue(by batch: inout WriteBatch) { place(bytes: dueBytes, by: &batch) }
 
-        /// For whoever wants to see the end, a few milliseconds at a time.
-        mutating func placeMore(by batch: inout WriteBatch) { place(bytes: 8 * shape.sliceBytesMin, by: &batch) }
+        /// For whoever wants to see the end, a few milliseconds at a time. Each row may need a free page, so there are 256 at most.
+        mutating func placeMore(by batch: inout WriteBatch) {
+            place(bytes: 256 << 10, rowBytesMin: 1 << 10, segmentsMax: 64, by: &batch)
+        }
 
         /// Adds to the batch the next rows of the sweep, and the deletion of segments that are done with.
-        private mutating func place(bytes due: Int, by batch: inout WriteBatch) {
+        private mutating func place(
+            bytes due: Int, rowBytesMin: Int = 1, segmentsMax: UInt64 = deletedSegmentsMax, by batch: inout WriteBatch
+        ) {
             var left = due
             if left > 0 { come = 0 }
             while left > 0, !rows.isEmpty {
-                let placed = placeRun(bytes: left, by: &batch)
+                let placed = placeRun(bytes: left, rowBytesMin: rowBytesMin, by: &batch)
                 (left, owed) = (left - placed, max(0, owed - placed))
             }
             if rows.isEmpty { (bytes, owed, firstNeeded) = (0, 0, segments.upperBound) }
-            let first = min(firstNeeded, segments.lowerBound + Self.deletedSegmentsMax)
+            let first = min(firstNeeded, segments.lowerBound + segmentsMax)
             guard first > segments.lowerBound else { return }
             JournalSegment.delete(segments.lowerBound..<first, by: &batch)
             for _ in segments.lowerBound..<first { fileBytes -= sizes.removeFirst() }
             segments = first..<segments.upperBound
+            JournalSegment.note(segments, by: &batch)
             lastSegments = lastSegments.filter { $0.value >= first }
         }
 
         /// Rows of one family, until they have so many bytes.
-        private mutating func placeRun(bytes: Int, by batch: inout WriteBatch) -> Int {
+        private mutating func placeRun(bytes: Int, rowBytesMin: Int, by batch: inout WriteBatch) -> Int {
             guard let family = rows.keys.lazy.filter({ [sweep] in $0 >= sweep.family }).min(),
                 var waiting = rows.removeValue(forKey: family)
             else {
@@ -182,7 +210,7 @@
             while placed < bytes, waiting.holds(next) {
                 waiting.show(next) { key, value in
                     if let value { batch.put(family, key: key, value: value) } else { batch.delete(family, key: key) }
-                    placed += key.count + (value?.count ?? 0)
+                    placed += max(rowBytesMin, key.count + (value?.count ?? 0))
                 }
                 next = waiting.position(after: next)
             }

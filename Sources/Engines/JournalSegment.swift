@@ -91,11 +91,25 @@
                 Journal.family, from: bigEndianBytes(serials.lowerBound), to: bigEndianBytes(serials.upperBound))
         }
 
+        /// Before all pieces. By its row a first or last segment is missed that damage has hidden.
+        private static let boundsKey: [UInt8] = [0]
+
+        static func bounds(_ serials: Range<UInt64>) -> [UInt8] {
+            bigEndianBytes(serials.lowerBound) + bigEndianBytes(serials.upperBound)
+        }
+
+        static func note(_ serials: Range<UInt64>, by batch: inout WriteBatch) {
+            if serials.isEmpty { return batch.delete(Journal.family, key: boundsKey) }
+            batch.put(Journal.family, key: boundsKey, value: bounds(serials))
+        }
+
         /// Shows those that a file has, in order, with their serials.
+        ///
+        /// - Returns: The `bounds` that were noted.
         static func read(
             in view: any ReadView, _ body: (UInt64, JournalSegment) throws(EngineError) -> Void
-        ) throws(EngineError) {
-            let cursor = try view.cursor(Journal.family, lower: [], upper: nil, reverse: false)
+        ) throws(EngineError) -> [UInt8]? {
+            let cursor = try view.cursor(Journal.family, lower: boundsKey + [0], upper: nil, reverse: false)
             var segment = JournalSegment()
             /// The key of the next piece, unless a segment begins with it.
             var expected: [UInt64]?
@@ -113,6 +127,7 @@
                 }
             }
             guard expected == nil else { throw .corruption(place: "the journal lacks a piece") }
+            return try view.get(Journal.family, key: boundsKey)
         }
 
         private static func number(in key: UnsafeRawBufferPointer, at offset: Int) -> UInt64 {

@@ -117,7 +117,8 @@
                     }
                     if valueCount == nil, wasThere { deleted += 1 }
                 }
-                bytes += (addedBytes - deleted * (bytes / max(1, keys))) * rows.count / samples.count
+                // One large value among the samples doesn't stand for many.
+                bytes += min(rows.bytes, (addedBytes - deleted * (bytes / max(1, keys))) * rows.count / samples.count)
                 keys += (added - deleted) * rows.count / samples.count
             }
             return FamilyStatistics(keys: UInt64(clamping: keys), bytes: UInt64(clamping: bytes))
@@ -172,10 +173,10 @@
             }
         }
 
-        /// Before closing, for other programs, which know nothing of a journal. Without room for that, or beside somebody who
-        /// writes on, it stays; nothing is lost.
+        /// Places the journal, for the room that its deletions give back, and for other programs, which know nothing of it. Without
+        /// room for that, or beside somebody who writes on, it stays; nothing is lost.
         ///
-        /// - Parameter slice: commits `sweeping`; false: there is no journal.
+        /// - Parameter slice: commits `sweeping`; false: there was none.
         static func sweepToTheEnd(_ slice: () throws(EngineError) -> Bool) throws(EngineError) {
             do throws(EngineError) { for _ in 0..<10_000 where try !slice() { return } } catch {
                 guard error.isForWantOfRoom else { throw error }
@@ -196,8 +197,9 @@
         /// The same, without the rows of a family that goes in the same transaction.
         func flushing(dropping family: FamilyID) -> Step { settling(WriteBatch(), releasing: family, sweeps: false) }
 
-        /// A slice of the journal, after some of which there is none.
-        func sweeping() -> Step {
+        /// A slice of the journal, after some of which there is none; `nil`: then, or for want of room.
+        func sweeping() -> Step? {
+            guard journal.mayBePlacedAtOnce else { return nil }
             var step = Step(journal: journal)
             step.journal?.placeMore(by: &step.ofJournal)
             return step
@@ -211,7 +213,7 @@
             }
             // The rows of a large batch don't wait.
             let isSmall = bytes + batch.byteCount <= 2 * Self.laggingBytesMax
-            let journals = isWorthJournal(rows, with: isSmall ? batch : WriteBatch())
+            let journals = isWorthJournal(rows, with: isSmall ? batch : WriteBatch()) && journal.takesRows
             var step = Step(batch: batch, isWhole: !(journals && isSmall))
             if journals {
                 Self.add(batch, tag: batches + 1, to: &rows) { !step.isWhole && $0.mayWait }

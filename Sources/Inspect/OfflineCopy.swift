@@ -19,7 +19,7 @@ public enum OfflineCopy {
         }
         return try make(copy) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: source.identity.engine)
-            // Writing, although nothing is written: RocksDB makes checkpoints only of what it has open for writing.
+            // Writing, although no row changes: RocksDB makes checkpoints only of what it has open for writing.
             let engine = try source.openEngine()
             try engine.checkpoint(to: target.enginePath)
             try engine.close()

@@ -11,9 +11,11 @@
         private static let (log, journal) = (FamilyID(1), FamilyID(.max))
         private static let families = [FamilyID(2), FamilyID(3), FamilyID(4)]
 
-        private static func open(_ kind: EngineKind, _ path: String) throws -> any StorageEngine {
+        private static func open(_ kind: EngineKind, _ path: String, freeBytes: UInt64 = .max) throws
+            -> any StorageEngine
+        {
             try makeDirectories(path)
-            let shape = JournalShape(pieceBytes: 4_000, waitingBytes: waitingBytes)
+            let shape = JournalShape(pieceBytes: 4_000, waitingBytes: waitingBytes) { freeBytes }
             if kind == .lmdb { return try LMDBEngine(path: path, readOnly: false, mapBytes: [1 << 30], journal: shape) }
             return try SQLiteEngine(path: path, busyTimeout: 1_000, journal: shape)
         }
@@ -137,6 +139,45 @@
                 }
                 #expect((1..<6 * Self.waitingBytes).contains(largest), "2 MB were written")
                 try engine.close()
+            }
+        }
+
+        /// A directory as a killed process leaves it, with a journal of three segments.
+        private static func kill(_ kind: EngineKind, in place: String) throws -> String {
+            try makeDirectories("\(place)/live")
+            let engine = try kind.open("\(place)/live")
+            for family in families + [log] { try engine.createFamily(family) }
+            for (number, family) in families.enumerated() {
+                try engine.write(
+                    batch(number + 1, rows: (0..<600).map { (family, $0) }, compacts: true), durability: .logged)
+            }
+            try FileManager.default.copyItem(atPath: "\(place)/live", toPath: "\(place)/killed")
+            try engine.close()
+            return "\(place)/killed"
+        }
+
+        @Test(arguments: kinds) func aDiskThatGetsFullIsRidOfItsJournalAndKeepsItsLastRoom(kind: EngineKind) throws {
+            try withTemporaryDirectory { place in
+                let path = try Self.kill(kind, in: place)
+                try Self.open(kind, path, freeBytes: 1 << 20).close()
+                let engine = try Self.open(kind, path, freeBytes: 20 << 20)
+                #expect(try !Self.rows(Self.journal, in: engine).isEmpty)
+                try engine.compact()
+                let batch = Self.batch(4, rows: (0..<600).map { (Self.families[0], $0) }, compacts: true)
+                try engine.write(batch, durability: .logged)
+                #expect(try Self.rows(Self.journal, in: engine).isEmpty)
+                try engine.close()
+            }
+        }
+
+        @Test(arguments: 1...3) func aSegmentThatHasGoneIsMissed(serial: Int) throws {
+            try withTemporaryDirectory { place in
+                let path = try Self.kill(.sqlite, in: place)
+                try SQLiteConnection(path: "\(path)/engine.db", readOnly: false).execute(
+                    "DELETE FROM \(SQLiteEngine.table(Self.journal)) WHERE hex(k) LIKE '000000000000000\(serial)%'")
+                #expect(throws: EngineError.corruption(place: "the journal lacks a segment")) {
+                    try Self.open(.sqlite, path)
+                }
             }
         }
 

@@ -60,7 +60,9 @@
                 try fill(engine, rows)
                 try engine.compact()
                 let bytes = rows.count * (8 + 1014)
-                #expect(try engine.statistics().storageBytes < UInt64(bytes) * 3 / 2)
+                // The journal that they have come through has left free pages.
+                let statistics = try engine.statistics()
+                #expect(statistics.storageBytes - statistics.reusableBytes < UInt64(bytes) * 3 / 2)
                 try engine.close()
             }
         }

@@ -45,6 +45,7 @@
         ) throws(EngineError) {
             self.path = path
             isReadOnly = readOnly
+            let journal = journal.on(path)
             mark = try SyncMark(directory: path, isReadOnly: readOnly)
             let environment = try LMDBEnvironment(path: path, readOnly: readOnly, mapBytes: mapBytes)
             let last = UInt64(environment.lastTransaction)
@@ -128,8 +129,7 @@
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
             guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
-            try locked { (environment) throws(EngineError) in try create(family, environment)
-            }
+            try locked { (environment) throws(EngineError) in try create(family, environment) }
         }
 
         private func create(_ family: FamilyID, _ environment: LMDBEnvironment) throws(EngineError) {
@@ -349,19 +349,22 @@
                 storageBytes: directoryBytes(path), reusableBytes: reusable, isStalled: false)
         }
 
-        public func compact() throws(EngineError) { try sync() }
+        public func compact() throws(EngineError) {
+            try sync()
+            try Overlay.sweepToTheEnd { () throws(EngineError) in
+                try locked { (environment) throws(EngineError) in
+                    guard !isReadOnly, let step = overlay.sweeping() else { return false }
+                    try commit(step, environment)
+                    return true
+                }
+            }
+        }
 
         public func close() throws(EngineError) {
             guard state.withLock({ $0.environment != nil }) else { return }
             defer { state.withLock { $0.environment = nil } }
             guard !isReadOnly, state.withLock({ $0.poison }) == nil else { return }
-            try sync()
-            try Overlay.sweepToTheEnd { () throws(EngineError) in
-                try locked { (environment) throws(EngineError) in
-                    if overlay.hasJournal { try commit(overlay.sweeping(), environment) }
-                    return overlay.hasJournal
-                }
-            }
+            try compact()
         }
     }
 

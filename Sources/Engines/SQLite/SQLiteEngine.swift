@@ -58,6 +58,7 @@
         package init(
             path: String, readOnly: Bool = false, busyTimeout: Int32, journal: JournalShape = journalShape
         ) throws(EngineError) {
+            let journal = journal.on(path)
             waiting = Mutex(Waiting(overlay: Overlay(journal)))
             self.busyTimeout = busyTimeout
             self.path = path
@@ -508,7 +509,18 @@
                 storageBytes: directoryBytes(path), reusableBytes: free * page, isStalled: false)
         }
 
+        private func placeJournal() throws(EngineError) {
+            try Overlay.sweepToTheEnd { () throws(EngineError) in
+                try locked { (writer, state) throws(EngineError) in
+                    guard !isReadOnly, let step = overlay.sweeping() else { return false }
+                    try commit(step, writer, &state, synced: false)
+                    return true
+                }
+            }
+        }
+
         public func compact() throws(EngineError) {
+            try placeJournal()
             try locked { (writer, state) throws(EngineError) in
                 if !overlay.isDurable { try commit(overlay.flushing(), writer, &state, synced: false) }
                 // Open snapshots keep the log from being cut; waiting for them would hold up every writer.
@@ -534,12 +546,7 @@
             }
             guard !isReadOnly, !fault.isFound else { return }
             try sync()
-            try Overlay.sweepToTheEnd { () throws(EngineError) in
-                try locked { (writer, state) throws(EngineError) in
-                    if overlay.hasJournal { try commit(overlay.sweeping(), writer, &state, synced: false) }
-                    return overlay.hasJournal
-                }
-            }
+            try placeJournal()
         }
     }
 #endif
