@@ -58,12 +58,11 @@
                 try engine.createFamily(Self.family)
                 let rows = rows(2000)
                 try fill(engine, rows)
-                try engine.compact()
-                let bytes = rows.count * (8 + 1014)
-                // The journal that they have come through has left free pages.
-                let statistics = try engine.statistics()
-                #expect(statistics.storageBytes - statistics.reusableBytes < UInt64(bytes) * 3 / 2)
                 try engine.close()
+                // Pages in use: the journal that the rows have come through has left free ones.
+                let file = try SQLiteConnection(path: "\(directory)/engine/engine.db", readOnly: false)
+                let pages = try file.integer("PRAGMA page_count") - file.integer("PRAGMA freelist_count")
+                #expect(pages < rows.count / 2)
             }
         }
 
