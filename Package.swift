@@ -37,6 +37,12 @@ let withinIt = [
     "-l_FoundationCShims", "-Xlinker", "--end-group", "-Xlinker", "--no-export-dynamic",
 ]
 
+// What Benchmarks/CRuntimeCounts stands before.
+let counted = [
+    "allocObject", "getGenericMetadata", "getCanonicalPrespecializedGenericMetadata", "getTupleTypeMetadata2",
+    "getTupleTypeMetadata3", "getWitnessTable", "dynamicCast",
+].flatMap { ["-Xlinker", "--wrap=swift_\($0)"] }
+
 var products: [Product] = [
     .library(name: "Engines", targets: ["Engines"]),
     // For whoever writes another engine.
@@ -324,6 +330,14 @@ if !coreOnly {
         .executableTarget(
             name: "flotilla", dependencies: ["CProcess", "Verbs"], swiftSettings: settings,
             linkerSettings: [.unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release))]),
+        // The same, and counts what it asks of Swift's runtime, for scripts/accept.
+        .target(name: "CRuntimeCounts", path: "Benchmarks/CRuntimeCounts"),
+        .executableTarget(
+            name: "flotilla-counted", dependencies: ["CProcess", "CRuntimeCounts", "Verbs"],
+            path: "Benchmarks/CountedNode", swiftSettings: settings,
+            linkerSettings: [
+                .unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release)), .unsafeFlags(counted),
+            ]),
         .testTarget(
             name: "CommandTests", dependencies: ["Bench", "CommandSupport", "Keyspace", "Verbs", argumentParser],
             swiftSettings: tests),

@@ -72,7 +72,7 @@ struct WriteCost {
                     token: tokens[number % sessions], end: replica.now + 3_600_000, sequence: sequence,
                     lowestUnanswered: max(1, sequence - UInt64(min(Int(sequence) - 1, 2 * batch))))
                 let key = Array("key\(UInt64.random(in: 0..<100_000, using: &random))".utf8)
-                return GroupCommand.write(key: key, .put(value: value), stamp).encoded
+                return GroupCommand.write(key: key, .put(value: value), stamp).proposal
             }
         }
         // The first make families and caches.

@@ -3,10 +3,20 @@
 
 /// Appends fixed-width little-endian numbers, varints and length-prefixed bytes (docs/formats.md).
 public struct ByteWriter: Sendable {
+    /// Adds to what a writer has, and changes nothing of that.
+    public typealias Appending = (inout ByteWriter) -> Void
+
     public var bytes: [UInt8] = []
 
     @inlinable public init(reserving capacity: Int = 0) {
         if capacity > 0 { bytes.reserveCapacity(capacity) }
+    }
+
+    /// What `write` writes.
+    @inlinable public static func bytes(_ write: Appending) -> [UInt8] {
+        var writer = ByteWriter()
+        write(&writer)
+        return writer.bytes
     }
 
     @inlinable public mutating func byte(_ value: UInt8) { bytes.append(value) }
@@ -61,6 +71,9 @@ public struct ByteReader: Sendable {
     @inlinable public init(_ bytes: some Collection<UInt8>, place: String) {
         self.init(ArraySlice(bytes), place: place)
     }
+
+    /// Without a copy, which a collection of any kind gets.
+    @inlinable public init(_ bytes: [UInt8], place: String) { self.init(bytes[...], place: place) }
 
     @inlinable public init(_ bytes: ArraySlice<UInt8>, place: String) {
         self.bytes = bytes
@@ -117,9 +130,15 @@ public struct ByteReader: Sendable {
 
     /// Without a copy: whoever keeps it keeps all the bytes.
     @inlinable public mutating func borrowedBlob() throws(CodingError) -> ArraySlice<UInt8> {
+        let place = try blobPlace()
+        return bytes[place]
+    }
+
+    /// Where the blob lies in what is read.
+    @inlinable public mutating func blobPlace() throws(CodingError) -> Range<Int> {
         let count = try count()
         defer { position += count }
-        return bytes[position..<position + count]
+        return position..<position + count
     }
 
     @inlinable public mutating func string() throws(CodingError) -> String {

@@ -31,6 +31,17 @@ class TreeMemtable final : public rocksdb::MemTableRep {
   public:
     using MemTableRep::MemTableRep;
 
+    // An arena hands its bytes out from the top down, and nobody has touched them for long. So room for a row like this one is fetched
+    // now, and is there when this family's next one comes.
+    rocksdb::KeyHandle Allocate(size_t bytes, char **start) override {
+        auto row = MemTableRep::Allocate(bytes, start);
+        auto top = reinterpret_cast<uintptr_t>(*start);
+        for (size_t below = 64; below < std::min(bytes, fetchedMax) + 64; below += 64) {
+            __builtin_prefetch(reinterpret_cast<const void *>(top - below), 1, 2);
+        }
+        return row;
+    }
+
     void Insert(rocksdb::KeyHandle row) override {
         std::lock_guard guard(lock);
         tree.reserve([this](size_t bytes) { return allocateAligned(bytes); });
@@ -64,6 +75,8 @@ class TreeMemtable final : public rocksdb::MemTableRep {
   private:
     // A reader waits for so many at most: some tenths of a millisecond.
     static constexpr size_t waitingMax = 1024;
+    // Of more bytes the processor sees by itself that they are wanted.
+    static constexpr size_t fetchedMax = 1024;
 
     std::mutex lock;
     RowTree tree;

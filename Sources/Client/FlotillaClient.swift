@@ -56,7 +56,7 @@ public final class FlotillaClient: Sendable {
     public static func executor() -> any TaskExecutor { EventLoops.next() }
 
     /// For a program of this package, before it connects or listens.
-    package static func prepareProcess() { EventLoops.prepare() }
+    package static func prepareProcess(forNode: Bool) { EventLoops.prepare(forNode: forNode) }
 
     /// The streams would go on by themselves.
     deinit { close() }

@@ -1,4 +1,4 @@
-package import Keyspace
+public import Keyspace
 
 /// What the operations of one client share: where keys live, the sessions of its writes, and when a map was asked for.
 ///
@@ -56,6 +56,7 @@ package struct ClientState: Sendable {
 }
 
 /// What became of a request that was to be sent to a node.
+@usableFromInline
 package enum AskOutcome: Sendable, Equatable {
     case answered(KvResponse)
     /// It never left this process.
@@ -65,11 +66,12 @@ package enum AskOutcome: Sendable, Equatable {
 }
 
 /// How long an answer is waited for.
+@usableFromInline
 package struct Patience: Sendable, Equatable {
     /// A node that says nothing for so long, to anybody who waits for it, is given up.
-    package var silence: Duration
+    @usableFromInline package var silence: Duration
     /// The answer is of no use any more.
-    package var end: Duration
+    @usableFromInline package var end: Duration
 
     package init(silence: Duration, end: Duration) {
         self.silence = silence

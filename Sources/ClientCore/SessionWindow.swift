@@ -1,5 +1,5 @@
-internal import Bytes
-package import Keyspace
+public import Bytes
+public import Keyspace
 
 /// The requests of one stream to a node that are without an answer: who waits for which, until when, and which of them
 /// may have left this process.
@@ -12,45 +12,57 @@ package import Keyspace
 /// node or another one, would only add to what it has to do. So a request is given up when the node has said nothing for
 /// its patience, or at its end.
 ///
+/// What each request passes is inlinable, so that it is made for the caller's waiters.
+///
 /// - Parameter Waiter: whatever the caller resumes.
+@usableFromInline
 package struct SessionWindow<Waiter: Sendable>: Sendable {
     /// A request's id, and when time must be told at the latest; `nil`: as was said before.
+    @usableFromInline
     package struct Ticket {
-        package var id: UInt64
-        package var alarm: Duration?
+        @usableFromInline package var id: UInt64
+        @usableFromInline package var alarm: Duration?
+
+        @inlinable init(id: UInt64, alarm: Duration?) { (self.id, self.alarm) = (id, alarm) }
     }
 
-    package typealias Told = (waiter: Waiter, outcome: AskOutcome)
+    @usableFromInline package typealias Told = (waiter: Waiter, outcome: AskOutcome)
 
-    private struct Waiting: Sendable {
-        var waiter: Waiter
-        var deadline: Duration
-        var patience: Patience
+    @usableFromInline
+    struct Waiting: Sendable {
+        @usableFromInline var waiter: Waiter
+        @usableFromInline var deadline: Duration
+        @usableFromInline var patience: Patience
+
+        @inlinable init(_ waiter: Waiter, deadline: Duration, _ patience: Patience) {
+            (self.waiter, self.deadline, self.patience) = (waiter, deadline, patience)
+        }
     }
 
-    private var nextID: UInt64 = 1
-    private var waiting: [UInt64: Waiting] = [:]
+    @usableFromInline var nextID: UInt64 = 1
+    @usableFromInline var waiting: [UInt64: Waiting] = [:]
     /// Requests up to this id may have been handed to the network: callers take ids and queue in any order, so what
     /// counts is the largest id that was taken from the queue.
-    private var takenThrough: UInt64 = 0
+    @usableFromInline var takenThrough: UInt64 = 0
     /// When time is told next: never after the earliest deadline, and often before it, since most requests have their
     /// answer long before. `nil`: not before the next request.
-    private var alarm: Duration?
+    @usableFromInline var alarm: Duration?
     /// When the last answer came.
-    private var heardAt: Duration?
+    @usableFromInline var heardAt: Duration?
     /// The stream has ended: nothing is sent or answered any more.
-    package private(set) var isBroken = false
+    @usableFromInline package private(set) var isBroken = false
 
     package init() {}
 
     /// Takes a request; `nil` once broken: it was not sent.
+    @inlinable
     package mutating func send(_ waiter: Waiter, _ patience: Patience, now: Duration) -> Ticket? {
         guard !isBroken else { return nil }
         let id = nextID
         nextID += 1
         invariant(waiting[id] == nil, "request \(id) of a session waits already")
         let deadline = min(now + patience.silence, patience.end)
-        waiting[id] = Waiting(waiter: waiter, deadline: deadline, patience: patience)
+        waiting[id] = Waiting(waiter, deadline: deadline, patience)
         if let alarm, alarm <= deadline { return Ticket(id: id, alarm: nil) }
         alarm = deadline
         return Ticket(id: id, alarm: deadline)
@@ -61,6 +73,7 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
 
     /// What was taken from the queue to be sent: what is still waited for. The rest was given up, and its callers were
     /// told that it never left.
+    @inlinable
     package mutating func taken(_ queued: [KvRequest]) -> [KvRequest] {
         let requests = queued.allSatisfy { waiting[$0.id] != nil } ? queued : queued.filter { waiting[$0.id] != nil }
         for request in requests { takenThrough = max(takenThrough, request.id) }
@@ -68,6 +81,7 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
     }
 
     /// Answers that came. Those that nobody waits for any more are dropped.
+    @inlinable
     package mutating func received(_ responses: [KvResponse], now: Duration) -> [Told] {
         heardAt = now
         var told: [Told] = []

@@ -1,3 +1,5 @@
+package import Bytes
+
 /// Puts, deletes and range deletes over any families, applied in order and atomically.
 ///
 /// Keys and values lie one after another in one buffer, so filling a batch allocates nothing per operation.
@@ -63,6 +65,21 @@ public struct WriteBatch: Sendable {
         operations[operations.count - 1].valueCount += tail.count
     }
 
+    /// A put that is made in the batch's own buffer.
+    package mutating func put(_ family: FamilyID, key: ByteWriter.Appending, value: ByteWriter.Appending) {
+        var writer = ByteWriter()
+        swap(&writer.bytes, &bytes)
+        let offset = writer.bytes.count
+        key(&writer)
+        let keyEnd = writer.bytes.count
+        value(&writer)
+        swap(&writer.bytes, &bytes)
+        operations.append(
+            Operation(
+                kind: .put, mayLag: mayLag, family: family, offset: offset, keyCount: keyEnd - offset,
+                valueCount: bytes.count - keyEnd))
+    }
+
     @inlinable
     public mutating func delete(_ family: FamilyID, key: some Collection<UInt8>) {
         add(.delete, family, key, EmptyCollection())
@@ -96,6 +113,20 @@ public struct WriteBatch: Sendable {
     public mutating func removeAll(keepingCapacity: Bool = true) {
         operations.removeAll(keepingCapacity: keepingCapacity)
         bytes.removeAll(keepingCapacity: keepingCapacity)
+    }
+
+    /// Of the put or the delete that was added as this one, from 0.
+    package func key(at number: Int) -> (family: FamilyID, key: [UInt8]) {
+        let operation = operations[number]
+        return (operation.family, Array(bytes[operation.offset..<operation.offset + operation.keyCount]))
+    }
+
+    /// Likewise; `nil` of a delete, and with `.keys` an empty one of a put.
+    package func value(at number: Int, reading contents: CursorContents = .pairs) -> [UInt8]? {
+        let operation = operations[number]
+        guard operation.kind == .put else { return nil }
+        let start = operation.offset + operation.keyCount
+        return contents == .keys ? [] : Array(bytes[start..<start + operation.valueCount])
     }
 
     /// The families that the batch writes to.

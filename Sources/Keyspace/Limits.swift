@@ -52,11 +52,13 @@ public enum KeyspaceError: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension Limits {
+    @inlinable
     public static func check(key: some Collection<UInt8>) throws(KeyspaceError) {
         if key.isEmpty { throw .emptyKey }
         if key.count > keyBytesMax { throw .keyTooLarge(bytes: key.count) }
     }
 
+    @inlinable
     public static func check(value: some Collection<UInt8>) throws(KeyspaceError) {
         if value.count > valueBytesMax { throw .valueTooLarge(bytes: value.count) }
     }

@@ -24,12 +24,17 @@ final class Lane: Sendable {
 
 /// What one group has for a lane. All that has queued is served at once, and what comes meanwhile waits behind the other groups.
 final class Backlog<Element: Sendable>: @unchecked Sendable {
+    /// The room of more is given back.
+    private static var keptMax: Int { 256 }
+
     private let lane: Lane
     private let monitor = Monitor()
     private var elements: [Element] = []
     /// `nil`: not open yet, or closed.
     private var serve: (@Sendable ([Element]) -> Void)?
     private var isServed = false
+    /// Those that are served; then, empty, their room for the next ones.
+    private var batch: [Element] = []
 
     init(on lane: Lane) { self.lane = lane }
 
@@ -49,13 +54,15 @@ final class Backlog<Element: Sendable>: @unchecked Sendable {
     }
 
     private func serveAll() {
-        var batch: [Element] = []
         let serve = monitor.withLock {
-            if self.serve != nil { (batch, elements, isServed) = (elements, [], true) }
-            return self.serve
+            guard let serve = self.serve else { return self.serve }
+            swap(&batch, &elements)
+            isServed = true
+            return serve
         }
         guard let serve else { return }
         serve(batch)
+        batch.removeAll(keepingCapacity: batch.count <= Self.keptMax)
         monitor.withLock {
             isServed = false
             if self.serve == nil { monitor.wakeAll() }

@@ -5,13 +5,6 @@ internal import Synchronization
 
 /// What the loop's writer does for this replica.
 extension ReplicaHost {
-    /// Only whoever serves `writes` has it.
-    struct Writer {
-        var storage: GroupStorage<Machine>
-        var bound = BatchBound()
-        var hasFailed = false
-    }
-
     func write(_ requests: [WriteRequest]) {
         writer.withLock { writer in
             guard !writer.hasFailed else { return }
@@ -28,7 +21,8 @@ extension ReplicaHost {
 
     /// What has queued goes into one batch and one sync, within reason: the driver judges a disk by what it finishes, and everybody
     /// waits for the whole batch.
-    private func writeInBatches(_ requests: ArraySlice<WriteRequest>, _ writer: inout Writer) throws(EngineError) {
+    private func writeInBatches(_ requests: ArraySlice<WriteRequest>, _ writer: inout ReplicaWriter) throws(EngineError)
+    {
         var rest = requests
         while let first = rest.first {
             var bytes = first.bytes
@@ -37,7 +31,7 @@ extension ReplicaHost {
                 bytes += rest[rest.startIndex + count].bytes
                 count += 1
             }
-            writer.bound.wrote(bytes, in: try write(Array(rest.prefix(count)), &writer.storage))
+            writer.bound.wrote(bytes, in: try write(rest.prefix(count), writer.storage))
             rest.removeFirst(count)
         }
     }
@@ -47,10 +41,10 @@ extension ReplicaHost {
 
     /// - Returns: How long the disk took, and what was made for it.
     private func write(
-        _ requests: [WriteRequest], _ storage: inout GroupStorage<Machine>
+        _ requests: ArraySlice<WriteRequest>, _ storage: HostedStorage
     ) throws(EngineError) -> Milliseconds {
         let start = HostClock.monotonic()
-        let (batch, outcomes) = try writing.withLock { _ throws(EngineError) in try execute(requests, &storage) }
+        let (batch, outcomes) = try writing.withLock { _ throws(EngineError) in try execute(requests, storage) }
         let time = HostClock.monotonic() - start
         let completed = outcomes.map { ReplicaInput.completed($0.completion) }
         var late = outcomes.reduce(0) { $0 + $1.abandoned.count }
@@ -71,8 +65,8 @@ extension ReplicaHost {
     }
 
     private func execute(
-        _ requests: [WriteRequest], _ storage: inout GroupStorage<Machine>
-    ) throws(EngineError) -> (StorageBatch, [GroupStorage<Machine>.Outcome]) {
+        _ requests: ArraySlice<WriteRequest>, _ storage: HostedStorage
+    ) throws(EngineError) -> (StorageBatch, [HostedStorage.Outcome]) {
         let view = SnapshotOnDemand(engine)
         defer { view.close() }
         var batch = StorageBatch(view: view) { [self] () throws(EngineError) in
@@ -85,14 +79,14 @@ extension ReplicaHost {
             view.close()
             return view
         }
-        var outcomes: [GroupStorage<Machine>.Outcome] = []
+        var outcomes: [HostedStorage.Outcome] = []
         outcomes.reserveCapacity(requests.count)
-        for request in requests { outcomes.append(try storage.execute(request, in: &batch)) }
+        for request in requests { outcomes.append(try storage.execute(request, &batch)) }
         batch.writeOut = nil
         view.close()
         // Whoever hears that something is done needs to know that a majority has it. That it was written here matters to who reads
         // here, and reads wait for that.
-        if outcomes.contains(where: { !$0.replies.isEmpty }) {
+        if outcomes.contains(where: { $0.answer != nil }) {
             configuration.clientLoop { [self, outcomes] in answer(outcomes, early: true) }
         }
         try writeWhenThereIsRoom(batch)
@@ -100,15 +94,13 @@ extension ReplicaHost {
         return (batch, outcomes)
     }
 
-    private func answer(_ outcomes: [GroupStorage<Machine>.Outcome], early: Bool) {
-        // Before the loop: within it, what such a value is like would be looked up for each.
-        var result = ProposalResult<Machine.Reply>.unknown
+    private func answer(_ outcomes: [HostedStorage.Outcome], early: Bool) {
         for outcome in outcomes {
-            for answer in outcome.replies where WaiterTable.isEarly(answer.token) == early {
-                guard case .proposal(let together, let place, _)? = takeWaiter(answer.token) else { continue }
-                result = .applied(answer.position, answer.reply)
-                // This host has made them.
-                unsafeDowncast(together, to: Proposals<Machine.Reply>.self).done(place, result)
+            outcome.answer? { token in
+                guard WaiterTable.isEarly(token) == early,
+                    case .proposal(let together, let place, _)? = takeWaiter(token)
+                else { return nil }
+                return (together, place)
             }
         }
     }

@@ -130,7 +130,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     /// `Driving.nextTick`, for the loop's timer, which waits for no driver.
     let tickIsDue: Atomic<Milliseconds>
     let writes: Backlog<WriteRequest>
-    let writer: Mutex<Writer>
+    let writer: Mutex<ReplicaWriter>
     let reading: ReadDesk
     let tidings: Backlog<Lane.Job>
     let logReads: Backlog<NeededEntries>
@@ -159,10 +159,27 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     /// Opens the group in the loop's directory, and runs it there until either is stopped.
     ///
     /// - Throws: what the engine says of the group's rows; `unsupported` if the group runs there already; `closed` if the loop has stopped.
-    public init(
+    @inlinable
+    public convenience init(
         configuration: Configuration, loop: NodeLoop, layout: GroupLayout, machine: Machine, id: ReplicaID,
         incarnation: Incarnation, seed: UInt64, transport: any ReplicaTransport,
         observe: @escaping @Sendable (ReplicaEvent) -> Void
+    ) throws(EngineError) {
+        try self.init(
+            configuration, loop, layout, id: id, incarnation: incarnation, seed: seed, transport: transport,
+            observe: observe
+        ) { (view) throws(EngineError) in
+            let opened = try GroupStorage.open(layout, machine: machine, in: view)
+            return (HostedStorage(opened.storage), opened.state)
+        }
+    }
+
+    @usableFromInline
+    init(
+        _ configuration: Configuration, _ loop: NodeLoop, _ layout: GroupLayout, id: ReplicaID,
+        incarnation: Incarnation, seed: UInt64, transport: any ReplicaTransport,
+        observe: @escaping @Sendable (ReplicaEvent) -> Void,
+        open: (any ReadView) throws(EngineError) -> (HostedStorage, RestoredState)
     ) throws(EngineError) {
         self.configuration = configuration
         self.loop = loop
@@ -172,12 +189,12 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         (writes, tidings) = (Backlog(on: loop.writer), Backlog(on: loop.herald))
         reading = ReadDesk(in: loop, layout, cacheBytes: configuration.rowCacheBytes, seed: seed)
         logReads = Backlog(on: loop.chores.lane)
-        let opened: (storage: GroupStorage<Machine>, state: RestoredState)
+        let opened: (storage: HostedStorage, state: RestoredState)
         try loop.claim(layout.gid)
         do throws(EngineError) {
             let snapshot = try loop.engine.snapshot()
             defer { snapshot.close() }
-            opened = try GroupStorage.open(layout, machine: machine, in: snapshot)
+            opened = try open(snapshot)
         } catch {
             loop.release(layout.gid)
             throw error
@@ -189,7 +206,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         let tickInterval = max(1, configuration.driver.core.heartbeatInterval / 5)
         driving = Mutex(Driving(driver, tickInterval: tickInterval, now: now))
         tickIsDue = Atomic(now + tickInterval)
-        writer = Mutex(Writer(storage: opened.storage))
+        writer = Mutex(ReplicaWriter(storage: opened.storage))
         published = Mutex(ReplicaStatus(id: id))
         publish(driver, condition: nil, sent: 0)
         writes.open { [self] in write($0) }
@@ -232,11 +249,16 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     /// other.
     ///
     /// - Parameter done: called once for each command, with its place among them, and as that of `propose`.
+    @inlinable
     public func submit(
         _ commands: [[UInt8]], reads: [ClientRead],
         _ done: @escaping @Sendable (_ place: Int, ProposalResult<Machine.Reply>) -> Void
     ) {
-        let together: any AnyProposals = Proposals(done)
+        submit(commands, of: Proposals(done), reads: reads)
+    }
+
+    @usableFromInline
+    func submit(_ commands: [[UInt8]], of together: any AnyProposals, reads: [ClientRead]) {
         let inputs = waiters.withLock { table -> [ReplicaInput]? in
             guard !table.isStopped, table.count + commands.count + reads.count <= configuration.pendingRequestsMax
             else { return nil }
@@ -251,6 +273,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     }
 
     /// The same for proposals that have nothing in common but their moment.
+    @inlinable
     public func submit(proposals: [Proposal<Machine.Reply>], reads: [ClientRead]) {
         submit(proposals.map { $0.payload }, reads: reads) { proposals[$0].done($1) }
     }

@@ -1,4 +1,4 @@
-internal import RaftLog
+public import RaftLog
 
 /// A command, and who waits for what comes of it.
 public struct Proposal<Reply: Sendable>: Sendable {
@@ -12,6 +12,7 @@ public struct Proposal<Reply: Sendable>: Sendable {
 }
 
 /// Why a request gets no proper answer.
+@usableFromInline
 enum Dismissal {
     case notLeader(hint: ReplicaID?)
     case busy
@@ -19,16 +20,20 @@ enum Dismissal {
 }
 
 /// `Proposals` without their type of reply: a table that had it would look up what its rows are like for each of them.
+@usableFromInline
 protocol AnyProposals: AnyObject, Sendable {
     func fail(_ place: Int, _ reason: Dismissal)
 }
 
 /// Who waits for proposals that came together.
+@usableFromInline
 final class Proposals<Reply: Sendable>: AnyProposals {
-    let done: @Sendable (_ place: Int, ProposalResult<Reply>) -> Void
+    @usableFromInline let done: @Sendable (_ place: Int, ProposalResult<Reply>) -> Void
 
+    @inlinable
     init(_ done: @escaping @Sendable (_ place: Int, ProposalResult<Reply>) -> Void) { self.done = done }
 
+    @usableFromInline
     func fail(_ place: Int, _ reason: Dismissal) {
         switch reason {
         case .notLeader(let hint): done(place, .notLeader(hint: hint))

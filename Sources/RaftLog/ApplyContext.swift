@@ -1,4 +1,4 @@
-internal import Bytes
+package import Bytes
 public import Engines
 
 /// What a state machine sees while it applies: its group's rows and families.
@@ -12,6 +12,7 @@ public struct ApplyContext {
     public internal(set) var families: [String: FamilyID]
     /// What `wait(forStaged:)` was called with.
     package private(set) var waitsFor: String?
+    @usableFromInline var waits: Bool { waitsFor != nil }
 
     // MARK: - State rows (small, all of them in every snapshot)
 
@@ -95,6 +96,11 @@ public struct ApplyContext {
     }
 
     public mutating func put(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) { storage.put(family, key, value) }
+
+    /// The same for a row that is made where it is to lie.
+    package mutating func put(_ family: FamilyID, key: ByteWriter.Appending, value: ByteWriter.Appending) {
+        storage.put(family, key: key, value: value)
+    }
 
     public mutating func delete(_ family: FamilyID, _ key: [UInt8]) { storage.delete(family, key) }
 

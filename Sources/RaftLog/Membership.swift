@@ -51,6 +51,17 @@ public struct Membership: Sendable, Equatable {
     /// How many votes decide.
     public var quorum: Int { voters.count / 2 + 1 }
 
+    /// The most that a quorum of those who are counted has reached; `nil`: they are too few. They are so few that counting for each of
+    /// them costs less than an array to sort.
+    func reachedByQuorum(of counted: [ReplicaID], _ reached: (ReplicaID) -> UInt64) -> UInt64? {
+        var most: UInt64?
+        for one in counted {
+            let level = reached(one)
+            if level >= most ?? 0, counted.count(where: { reached($0) >= level }) >= quorum { most = level }
+        }
+        return most
+    }
+
     /// Why a change can't be made as asked.
     public enum ChangeError: Error, Equatable, Sendable, CustomStringConvertible {
         case alreadyMember(ReplicaID)

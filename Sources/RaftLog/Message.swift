@@ -118,7 +118,10 @@ public struct Message: Sendable, Equatable {
             let previous = LogPosition(index: try reader.varint(), term: try reader.varint())
             let commit = try reader.varint()
             var entries: [Entry] = []
-            for _ in 0..<(try reader.count()) { entries.append(try Entry(from: &reader)) }
+            let count = try reader.count()
+            // What is claimed asks for little memory.
+            entries.reserveCapacity(min(count, 256))
+            for _ in 0..<count { entries.append(try Entry(from: &reader)) }
             body = .append(previous: previous, entries: entries, commit: commit)
         case 4: body = .appended(match: try reader.varint())
         case 5:

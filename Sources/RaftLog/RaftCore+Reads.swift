@@ -32,11 +32,10 @@ extension RaftCore {
 
     mutating func confirmReads() {
         guard !reads.isEmpty else { return }
-        let rounds = membership.voters
-            .map { $0 == id ? readRound : progress[$0]?.confirmedRound ?? 0 }
-            .sorted(by: >)
-        guard membership.quorum > 0, rounds.count >= membership.quorum else { return }
-        let confirmed = rounds[membership.quorum - 1]
+        let confirmed = membership.reachedByQuorum(of: membership.voters) {
+            $0 == id ? readRound : progress[$0]?.confirmedRound ?? 0
+        }
+        guard let confirmed else { return }
         confirmedReadRound = confirmed
         var count = 0
         for read in reads {

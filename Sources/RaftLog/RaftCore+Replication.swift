@@ -157,12 +157,8 @@ extension RaftCore {
 
     mutating func advanceLeaderCommit() {
         let counted = configuration.plant == .countsLearners ? membership.members.map(\.id) : membership.voters
-        let matches =
-            counted
-            .map { $0 == id ? durable : progress[$0]?.match ?? 0 }
-            .sorted(by: >)
-        guard matches.count >= membership.quorum, membership.quorum > 0 else { return }
-        let agreed = matches[membership.quorum - 1]
+        let agreed = membership.reachedByQuorum(of: counted) { $0 == id ? durable : progress[$0]?.match ?? 0 }
+        guard let agreed else { return }
         // Only entries of the current term are committed by counting (section 5.4.2, Figure 8).
         guard agreed > commit, log.term(at: agreed) == term || configuration.plant == .countsOldTerms else { return }
         commit = agreed

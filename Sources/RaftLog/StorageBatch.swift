@@ -9,7 +9,8 @@ public struct StorageBatch {
 
     private(set) var view: any ReadView
     public private(set) var batch = WriteBatch()
-    private var overlay = WrittenRows()
+    /// `nil`: nothing was written that could be read back.
+    private var overlay: WrittenRows?
     /// Families that hold nothing in `view` because they are younger than it.
     private var fresh: Set<FamilyID> = []
     /// Families that are no longer mapped once the batch is on disk.
@@ -35,10 +36,15 @@ public struct StorageBatch {
         batch.mayLag = true
     }
 
+    /// One that is only read.
+    init(reading view: any ReadView) {
+        self.init(view: view) { () throws(EngineError) in throw .unsupported("creating families while reading") }
+    }
+
     /// Makes room for what the requests are likely to write: a row for each entry, and two for each command.
-    public mutating func reserve(for requests: [WriteRequest]) {
+    public mutating func reserve(for requests: ArraySlice<WriteRequest>) {
         let rows = requests.reduce(2) { $0 + 2 * $1.commands.count }
-        ownOverlay().reserve(rows)
+        if rows > 2 { ownOverlay().reserve(rows) }
         batch.reserve(
             operations: requests.reduce(rows) { $0 + $1.entries.count }, bytes: requests.reduce(64) { $0 + $1.bytes })
     }
@@ -51,29 +57,39 @@ public struct StorageBatch {
         view = try writeOut(self)
         batch = WriteBatch()
         batch.mayLag = true
-        overlay = WrittenRows()
+        overlay = nil
         fresh = []
     }
 
     private mutating func ownOverlay() -> WrittenRows {
-        if !isKnownUniquelyReferenced(&overlay) { overlay = overlay.copy() }
-        return overlay
+        if isKnownUniquelyReferenced(&overlay), let overlay { return overlay }
+        let own = overlay?.copy() ?? WrittenRows()
+        overlay = own
+        return own
     }
 
+    /// What was added last may be read back.
+    private mutating func noteWritten() { ownOverlay().add(operation: batch.count - 1) }
+
     func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {
-        if let written = overlay.find(family, key) { return written }
+        if let overlay, let written = overlay.find(family, key, in: batch) { return written }
         if fresh.contains(family) { return nil }
         return try view.get(family, key: key)
     }
 
     mutating func put(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
         batch.put(family, key: key, value: value)
-        ownOverlay().set(family, key, value)
+        noteWritten()
+    }
+
+    mutating func put(_ family: FamilyID, key: ByteWriter.Appending, value: ByteWriter.Appending) {
+        batch.put(family, key: key, value: value)
+        noteWritten()
     }
 
     mutating func delete(_ family: FamilyID, _ key: [UInt8]) {
         batch.delete(family, key: key)
-        ownOverlay().set(family, key, nil)
+        noteWritten()
     }
 
     /// Writes of the log, and what Raft promises besides: durable before the effects, if not together with them.
@@ -85,7 +101,7 @@ public struct StorageBatch {
 
     mutating func putLogged(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
         logged { $0.put(family, key: key, value: value) }
-        ownOverlay().set(family, key, value)
+        noteWritten()
     }
 
     /// An entry of the log, which nothing in this batch reads back.
@@ -110,7 +126,7 @@ public struct StorageBatch {
 
     mutating func unmap(_ family: FamilyID) {
         unmapped.append(family)
-        ownOverlay().forget(family)
+        ownOverlay().forget(family, of: batch)
         // An engine family is dropped only after the batch that forgets it is on disk.
         if plant != .dropsBeforeDurable { mustSync = true }
     }
@@ -120,12 +136,14 @@ public struct StorageBatch {
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, limit: Int, reading contents: CursorContents = .pairs
     ) throws(EngineError) -> [(key: [UInt8], value: [UInt8])] {
         var found: [(key: [UInt8], value: [UInt8])] = []
-        var pending = overlay.rows(family, lower: lower, upper: upper)[...]
+        var pending = (overlay?.rows(family, lower: lower, upper: upper, in: batch) ?? [])[...]
         func takePending(before key: [UInt8]?) {
             while found.count < limit, let first = pending.first {
                 if let key, !first.key.lexicographicallyPrecedes(key) { break }
                 pending.removeFirst()
-                if let value = first.value { found.append((first.key, contents == .keys ? [] : value)) }
+                if let value = batch.value(at: first.operation, reading: contents) {
+                    found.append((first.key, value))
+                }
             }
         }
         if !fresh.contains(family) {
@@ -136,7 +154,9 @@ public struct StorageBatch {
                 if found.count >= limit { break }
                 if let first = pending.first, first.key == key {
                     pending.removeFirst()
-                    if let replaced = first.value { found.append((key, contents == .keys ? [] : replaced)) }
+                    if let replaced = batch.value(at: first.operation, reading: contents) {
+                        found.append((key, replaced))
+                    }
                 } else {
                     found.append((key, value))
                 }

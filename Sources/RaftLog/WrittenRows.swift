@@ -1,7 +1,7 @@
 internal import Engines
 
-/// What a batch has written, for whoever reads it back; `nil` is a deleted row. Most batches never do, so rows are only listed
-/// until somebody asks.
+/// Which operations of a batch have written which rows, for whoever reads them back. Most batches never do, so operations are only
+/// listed until somebody asks. Keys and values are the batch's.
 ///
 /// A class, since asking sorts them in. Whoever writes has it alone.
 final class WrittenRows {
@@ -12,15 +12,9 @@ final class WrittenRows {
         func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
     }
 
-    /// A tuple would be taken apart by its description at run time.
-    private struct Row {
-        var family: FamilyID
-        var key: [UInt8]
-        var value: [UInt8]?
-    }
-
-    private var listed: [Row] = []
-    private var families: [FamilyID: [Key: [UInt8]?]] = [:]
+    private var listed: [Int] = []
+    /// The last operation of each row.
+    private var families: [FamilyID: [Key: Int]] = [:]
 
     func copy() -> WrittenRows {
         let copy = WrittenRows()
@@ -30,35 +24,39 @@ final class WrittenRows {
 
     func reserve(_ count: Int) { listed.reserveCapacity(count) }
 
-    func set(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?) {
-        listed.append(Row(family: family, key: key, value: value))
-    }
+    /// A put or a delete.
+    func add(operation: Int) { listed.append(operation) }
 
-    func forget(_ family: FamilyID) {
-        sortIn()
+    func forget(_ family: FamilyID, of batch: WriteBatch) {
+        sortIn(batch)
         families[family] = nil
     }
 
-    /// `nil`: it wasn't written.
-    func find(_ family: FamilyID, _ key: [UInt8]) -> [UInt8]?? {
-        sortIn()
-        guard let rows = families[family] else { return nil }
-        return rows[Key(bytes: key)]
+    /// `nil`: it wasn't written; `.some(nil)`: it was deleted.
+    func find(_ family: FamilyID, _ key: [UInt8], in batch: WriteBatch) -> [UInt8]?? {
+        sortIn(batch)
+        guard let operation = families[family]?[Key(bytes: key)] else { return nil }
+        return .some(batch.value(at: operation))
     }
 
     /// Those of `lower..<upper`, in order.
-    func rows(_ family: FamilyID, lower: [UInt8], upper: [UInt8]?) -> [(key: [UInt8], value: [UInt8]?)] {
-        sortIn()
-        var found: [(key: [UInt8], value: [UInt8]?)] = []
-        for (key, value) in families[family] ?? [:] where !key.bytes.lexicographicallyPrecedes(lower) {
-            if upper.map({ key.bytes.lexicographicallyPrecedes($0) }) ?? true { found.append((key.bytes, value)) }
+    func rows(
+        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, in batch: WriteBatch
+    ) -> [(key: [UInt8], operation: Int)] {
+        sortIn(batch)
+        var found: [(key: [UInt8], operation: Int)] = []
+        for (key, operation) in families[family] ?? [:] where !key.bytes.lexicographicallyPrecedes(lower) {
+            if upper.map({ key.bytes.lexicographicallyPrecedes($0) }) ?? true { found.append((key.bytes, operation)) }
         }
         return found.sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }
 
-    private func sortIn() {
+    private func sortIn(_ batch: WriteBatch) {
         guard !listed.isEmpty else { return }
-        for row in listed { families[row.family, default: [:]][Key(bytes: row.key)] = .some(row.value) }
+        for operation in listed {
+            let (family, key) = batch.key(at: operation)
+            families[family, default: [:]][Key(bytes: key)] = operation
+        }
         listed.removeAll(keepingCapacity: true)
     }
 }

@@ -11,50 +11,87 @@ extension GroupMachine {
     /// Keys that one entry removes at most: the others wait for the next one, and so does whoever writes.
     static let keysEndedAtOnce = 4_096
 
+    /// Bytes of somebody else's, for as long as a call lasts.
+    typealias Borrowed = UnsafeBufferPointer<UInt8>
+
+    /// Where and when an entry writes.
+    struct Place {
+        let shard: ShardID
+        let family: FamilyID
+        let index: LogIndex
+        /// The shard's time.
+        let now: Milliseconds
+        /// What the keys have that the entry writes: more than any of them had before, here or where the shard was.
+        let version: UInt64
+    }
+
     /// Where a key lives, if it may be written here.
     mutating func place(
-        of key: [UInt8], in context: inout ApplyContext
-    ) throws(EngineError) -> Result<(ShardID, FamilyID), KeyRefusal> {
+        of key: Borrowed, at index: LogIndex, in context: inout ApplyContext
+    ) throws(EngineError) -> Result<Place, KeyRefusal> {
+        do throws(KeyspaceError) { try Limits.check(key: key) } catch { return .failure(.invalid(error.description)) }
         guard let shardCount else { return .failure(.wrongGroup(shard: 0)) }
-        let shard = Slot.shard(of: key, shardCount: shardCount)
-        switch shards[shard]?.state {
+        let shard = Slot.shard(of: UnsafeRawBufferPointer(key), shardCount: shardCount)
+        guard let record = shards[shard] else { return .failure(.wrongGroup(shard: shard)) }
+        switch record.state {
         case .serving: break
         case .frozen where plant == .writesWhileFrozen: break
         case .frozen(_, let epoch): return .failure(.frozen(ShardEpoch(shard: shard, epoch: epoch)))
-        case .gone, nil: return .failure(.wrongGroup(shard: shard))
+        case .gone: return .failure(.wrongGroup(shard: shard))
         }
-        if let mapped = context.families[ShardRecord.family(shard)] { return .success((shard, mapped)) }
-        return .success((shard, try context.mapFamily(ShardRecord.family(shard))))
+        let name = ShardRecord.family(shard)
+        let family = if let mapped = context.families[name] { mapped } else { try context.mapFamily(name) }
+        return .success(
+            Place(
+                shard: shard, family: family, index: index, now: groupTime(in: context).addingClamped(record.timeShift),
+                version: isVersioned ? record.version(at: index) : 0))
     }
 
     // MARK: - One key
 
-    mutating func execute(
-        _ key: [UInt8], _ operation: KeyOperation, of shard: ShardID, in family: FamilyID, at index: LogIndex,
-        _ context: inout ApplyContext
+    mutating func put(
+        _ key: Borrowed, _ value: Borrowed, at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
-        func check(_ value: [UInt8]) -> KeyRefusal? {
-            do throws(KeyspaceError) {
-                try Limits.check(value: value)
-                return nil
-            } catch {
-                return .invalid(error.description)
+        if let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
+        let (shard, family) = (place.shard, place.family)
+        // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
+        if try mayEnd(shard, family, in: context) {
+            let key = Array(key)
+            let before = try context.get(family, ShardRows.userKey(key)).flatMap(ShardRows.end(ofRecord:))
+            try setEnd(of: key, nil, after: before, of: shard, in: family, at: place.index, &context)
+        }
+        try putRow(
+            shard, family, ShardRows.user, key: { $0.bytes.append(contentsOf: key) },
+            value: {
+                ShardRows.appendHead(end: nil, version: place.version, to: &$0.bytes)
+                $0.bytes.append(contentsOf: value)
+            }, at: place.index, in: &context)
+        return .success(.put)
+    }
+
+    private mutating func put(
+        _ key: [UInt8], _ value: [UInt8], at place: Place, _ context: inout ApplyContext
+    ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
+        try key.withUnsafeBufferPointer { (key) throws(EngineError) in
+            try value.withUnsafeBufferPointer { (value) throws(EngineError) in try put(key, value, at: place, &context)
             }
         }
-        let version = version(of: shard, at: index)
-        if case .put(let value) = operation {
-            if let refusal = check(value) { return .failure(refusal) }
-            // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
-            let stored = try mayEnd(shard, family, in: context) ? try context.get(family, ShardRows.userKey(key)) : nil
-            try store(
-                key, ShardRows.record(value, version: version), over: stored, of: shard, in: family, at: index,
-                &context)
-            return .success(.put)
-        }
+    }
+
+    private static func refusal(ofValue value: some Collection<UInt8>) -> KeyRefusal? {
+        do throws(KeyspaceError) { try Limits.check(value: value) } catch { return .invalid(error.description) }
+        return nil
+    }
+
+    mutating func execute(
+        _ key: [UInt8], _ operation: KeyOperation, at place: Place, _ context: inout ApplyContext
+    ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
+        if case .put(let value) = operation { return try put(key, value, at: place, &context) }
+        let (shard, family, index, version) = (place.shard, place.family, place.index, place.version)
         let stored = try context.get(family, ShardRows.userKey(key))
         // What has ended is absent, though its row is still there.
         let present = stored.flatMap { row in
-            ShardRows.end(ofRecord: row).map { $0 <= time(of: shard, in: context) } == true ? nil : row
+            ShardRows.end(ofRecord: row).map { $0 <= place.now } == true ? nil : row
         }
         switch operation {
         case .put: return .success(.put)
@@ -73,7 +110,7 @@ extension GroupMachine {
             if stored != nil { try store(key, nil, over: stored, of: shard, in: family, at: index, &context) }
             return .success(.deleted(existed: present != nil))
         case .compareAndSet(let expected, let value):
-            if let value, let refusal = check(value) { return .failure(refusal) }
+            if let value, let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
             guard present.map(ShardRows.value(ofRecord:)) == expected else {
                 return .success(.compared(succeeded: false))
             }
@@ -109,11 +146,6 @@ extension GroupMachine {
         try setRow(shard, family, ShardRows.keyEndRow(end, key), [], at: index, in: &context)
     }
 
-    /// What the shard's keys have that an entry writes: more than any of them had before, here or where the shard was.
-    private func version(of shard: ShardID, at index: LogIndex) -> UInt64 {
-        isVersioned ? shards[shard]?.version(at: index) ?? index : 0
-    }
-
     // MARK: - Transactions
 
     private struct Stored: TransactionRun.Store {
@@ -134,20 +166,17 @@ extension GroupMachine {
 
     /// Takes the steps of a transaction that has no flaw.
     mutating func take(
-        _ transaction: KvTransaction, of shard: ShardID, in family: FamilyID, at index: LogIndex,
-        _ context: inout ApplyContext
+        _ transaction: KvTransaction, at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
-        let (now, version) = (time(of: shard, in: context), version(of: shard, at: index))
+        let (shard, family, index, now) = (place.shard, place.family, place.index, place.now)
         // As with `KeyOperation.put`: most writes of Redis' clients are such, and needn't look what they replace.
         if let (key, value) = transaction.replacement, try !mayEnd(shard, family, in: context) {
-            try setRow(
-                shard, family, ShardRows.userKey(key), ShardRows.record(value, version: version), at: index,
-                in: &context)
-            return .success(.transacted(KvOutcome(Self.replaced, time: now)))
+            return try put(key, value, at: place, &context)
+                .map { _ in .transacted(KvOutcome(Self.replaced, time: now)) }
         }
         var transaction = transaction
         if plant == .ignoresGuards { transaction.guards = [] }
-        var run = TransactionRun(now: now, version: version)
+        var run = TransactionRun(now: now, version: place.version)
         let end = try run.run(transaction, on: Stored(family: family, context: context))
         var isCarriedOut = false
         switch end {

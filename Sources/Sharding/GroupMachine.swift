@@ -32,13 +32,7 @@ public struct GroupMachine: StateMachine {
 
     private struct SessionKey: Hashable {
         var shard: ShardID
-        var token: [UInt8]
-
-        /// An array would be hashed byte by byte.
-        func hash(into hasher: inout Hasher) {
-            hasher.combine(shard.rawValue)
-            token.withUnsafeBytes { hasher.combine(bytes: $0) }
-        }
+        var token: SessionToken
     }
     private typealias Sessions = [SessionKey: SessionRow]
     /// Session rows as this batch leaves them; clean ones stay as a cache.
@@ -119,25 +113,30 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> GroupReply {
+        isVersioned = entry.payload.first == GroupCommand.versioned
+        if let put = PlainPut(encoded: entry.payload) {
+            return try entry.payload.withUnsafeBufferPointer { (command) throws(EngineError) in
+                let (key, value) = (Borrowed(rebasing: command[put.key]), Borrowed(rebasing: command[put.value]))
+                return try write(to: key, put.stamp, at: entry.index, in: &context) {
+                    (machine, place, context) throws(EngineError) in
+                    try machine.put(key, value, at: place, &context).map { .key($0) }
+                }
+            }
+        }
         let command: GroupCommand
         do throws(CodingError) { command = try GroupCommand(encoded: entry.payload) } catch {
             return .refused(.invalid(error.description))
         }
-        isVersioned = entry.payload.first == GroupCommand.versioned
         switch command {
         case .write(let key, let operation, let stamp):
-            do throws(KeyspaceError) { try Limits.check(key: key) } catch {
-                return .refused(.invalid(error.description))
-            }
             return try write(to: key, stamp, at: entry.index, in: &context) {
-                (machine, shard, family, context) throws(EngineError) in
-                try machine.execute(key, operation, of: shard, in: family, at: entry.index, &context).map { .key($0) }
+                (machine, place, context) throws(EngineError) in
+                try machine.execute(key, operation, at: place, &context).map { .key($0) }
             }
         case .transact(let transaction, let stamp):
             if let flaw = transaction.flaw { return .refused(.invalid(flaw)) }
             return try write(to: transaction.steps[0].key, stamp, at: entry.index, in: &context) {
-                (machine, shard, family, context) throws(EngineError) in
-                try machine.take(transaction, of: shard, in: family, at: entry.index, &context)
+                (machine, place, context) throws(EngineError) in try machine.take(transaction, at: place, &context)
             }
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
@@ -194,7 +193,9 @@ public struct GroupMachine: StateMachine {
         guard let index = dirtySessions[key], let row = sessions[key],
             let family = context.families[ShardRecord.family(key.shard)]
         else { return }
-        try setRow(key.shard, family, ShardRows.key(ShardRows.session, key.token), row.encoded, at: index, in: &context)
+        try putRow(
+            key.shard, family, ShardRows.session, key: { key.token.append(to: &$0) }, value: { row.encode(to: &$0) },
+            at: index, in: &context)
     }
 
     private func decode<Value>(
@@ -224,7 +225,7 @@ public struct GroupMachine: StateMachine {
 
     // MARK: - Rows of shards
 
-    /// Writes a row of a shard, or deletes it (`nil`). Every row goes through here: what is copied to another group would
+    /// Writes a row of a shard, or deletes it (`nil`). Every row goes through here or `putRow`: what is copied to another group would
     /// lack what isn't noted.
     ///
     /// - Parameter index: of the entry that has changed it.
@@ -232,36 +233,64 @@ public struct GroupMachine: StateMachine {
         _ shard: ShardID, _ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, at index: LogIndex,
         in context: inout ApplyContext
     ) throws(EngineError) {
-        // Rows of sessions may follow a freeze in its batch.
-        invariant(
-            key.first != ShardRows.user || shards[shard]?.state == .serving || plant != nil,
-            "entry \(index) changes a key of shard \(shard), which is \(String(describing: shards[shard]?.state))")
+        requireWritable(key.first, of: shard, at: index)
         if tracked.contains(shard) { try noteChange(of: shard, family, key, value, at: index, in: &context) }
         if let value { context.put(family, key, value) } else { context.delete(family, key) }
+    }
+
+    /// `setRow` for the rows of which there are most: they are made in the batch, unless they are to be noted.
+    ///
+    /// - Parameter key: what follows the row's kind.
+    mutating func putRow(
+        _ shard: ShardID, _ family: FamilyID, _ kind: UInt8, key: ByteWriter.Appending, value: ByteWriter.Appending,
+        at index: LogIndex, in context: inout ApplyContext
+    ) throws(EngineError) {
+        guard !tracked.contains(shard) else {
+            return try setRow(
+                shard, family, ShardRows.key(kind, ByteWriter.bytes(key)), ByteWriter.bytes(value), at: index,
+                in: &context)
+        }
+        requireWritable(kind, of: shard, at: index)
+        context.put(
+            family,
+            key: {
+                $0.byte(kind)
+                key(&$0)
+            }, value: value)
+    }
+
+    /// Rows of sessions may follow a freeze in its batch.
+    private func requireWritable(_ kind: UInt8?, of shard: ShardID, at index: LogIndex) {
+        invariant(
+            kind != ShardRows.user || shards[shard]?.state == .serving || plant != nil,
+            "entry \(index) changes a key of shard \(shard), which is \(String(describing: shards[shard]?.state))")
     }
 
     // MARK: - Writes
 
     /// What a write changes, once it is known that it is to be executed here and now.
     private typealias Execution = (
-        inout GroupMachine, ShardID, FamilyID, inout ApplyContext
+        inout GroupMachine, Place, inout ApplyContext
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal>
+
+    private mutating func write(
+        to key: [UInt8], _ stamp: SessionStamp?, at index: LogIndex, in context: inout ApplyContext,
+        _ execute: Execution
+    ) throws(EngineError) -> GroupReply {
+        try key.withUnsafeBufferPointer { (key) throws(EngineError) in
+            try write(to: key, stamp.map(PlainStamp.init), at: index, in: &context, execute)
+        }
+    }
 
     /// Executes what is written to a key's shard, unless its session says that it has been.
     private mutating func write(
-        to key: [UInt8], _ stamp: SessionStamp?, at index: LogIndex,
-        in context: inout ApplyContext, _ execute: Execution
+        to key: Borrowed, _ stamp: PlainStamp?, at index: LogIndex, in context: inout ApplyContext, _ execute: Execution
     ) throws(EngineError) -> GroupReply {
-        let (shard, family): (ShardID, FamilyID)
-        switch try place(of: key, in: &context) {
-        case .success(let found): (shard, family) = found
-        case .failure(let refusal): return .refused(refusal)
-        }
         let result: Result<SessionAnswer, KeyRefusal>
-        if let stamp {
-            result = try once(stamp, of: shard, in: family, at: index, &context, execute)
-        } else {
-            result = try execute(&self, shard, family, &context)
+        switch (try place(of: key, at: index, in: &context), stamp) {
+        case (.success(let place), let stamp?): result = try once(stamp, at: place, &context, execute)
+        case (.success(let place), nil): result = try execute(&self, place, &context)
+        case (.failure(let refusal), _): return .refused(refusal)
         }
         return switch result {
         case .success(.key(let reply)): .key(reply)
@@ -272,16 +301,15 @@ public struct GroupMachine: StateMachine {
     }
 
     private mutating func once(
-        _ stamp: SessionStamp, of shard: ShardID, in family: FamilyID, at index: LogIndex,
-        _ context: inout ApplyContext, _ execute: Execution
+        _ stamp: PlainStamp, at target: Place, _ context: inout ApplyContext, _ execute: Execution
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
-        guard stamp.token.count == SessionStamp.tokenBytes else {
+        guard let token = stamp.token else {
             return .failure(.invalid("a session token has \(SessionStamp.tokenBytes) bytes"))
         }
-        let sessionKey = SessionKey(shard: shard, token: stamp.token)
+        let (shard, index) = (target.shard, target.index)
+        let sessionKey = SessionKey(shard: shard, token: token)
         let (place, isNew): (Sessions.Index, Bool)
-        let now = time(of: shard, in: context)
-        switch try session(sessionKey, stamp, now: now, family: family, at: index, in: &context) {
+        switch try session(sessionKey, stamp, now: target.now, family: target.family, at: index, in: &context) {
         case .success(let found): (place, isNew) = found
         case .failure(let refusal): return .failure(refusal)
         }
@@ -300,12 +328,12 @@ public struct GroupMachine: StateMachine {
             stamp.sequence >= lowest,
             "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(lowest) are forgotten"
         )
-        let result = try execute(&self, shard, family, &context)
+        let result = try execute(&self, target, &context)
         // The row is kept after a refusal too: a session that is counted has one.
         if case .success(let answer) = result, !(plant == .forgetsDeletes && answer.isOfDelete) {
-            guard let place = sessions.index(forKey: sessionKey) else {
-                invariantFailure("entry \(index) has lost its session of shard \(shard) while it was executed")
-            }
+            invariant(
+                sessions.keys[place] == sessionKey,
+                "entry \(index) has lost its session of shard \(shard) while it was executed")
             sessions.values[place].record(answer, for: stamp.sequence)
             isChanged = true
         }
@@ -321,7 +349,7 @@ public struct GroupMachine: StateMachine {
     /// Where the session's row lies; a new one at first sight, while its end is ahead of log time. A row goes only once
     /// its end has passed, so a session that is missing and not over was never here.
     private mutating func session(
-        _ key: SessionKey, _ stamp: SessionStamp, now: Milliseconds, family: FamilyID, at index: LogIndex,
+        _ key: SessionKey, _ stamp: PlainStamp, now: Milliseconds, family: FamilyID, at index: LogIndex,
         in context: inout ApplyContext
     ) throws(EngineError) -> Result<(Sessions.Index, isNew: Bool), KeyRefusal> {
         var place = sessions.index(forKey: key)
@@ -355,7 +383,7 @@ public struct GroupMachine: StateMachine {
                     "this client's address has \(SessionLimits.sessionsOfOriginMax) sessions in shard \(key.shard); close "
                         + "clients that are no longer used, or give sessions a shorter life"))
         }
-        let entry = SessionIndex.Entry(end: stamp.end, token: key.token, origin: stamp.origin)
+        let entry = SessionIndex.Entry(end: stamp.end, token: key.token.bytes, origin: stamp.origin)
         indexes[key.shard]?.insert(entry)
         countSessions(of: key.shard)
         try setRow(
@@ -375,7 +403,9 @@ public struct GroupMachine: StateMachine {
         _ key: SessionKey, family: FamilyID, in context: ApplyContext
     ) throws(EngineError) -> SessionRow? {
         if let known = sessions[key] { return known }
-        guard let stored = try context.get(family, ShardRows.key(ShardRows.session, key.token)) else { return nil }
+        guard let stored = try context.get(family, ShardRows.key(ShardRows.session, key.token.bytes)) else {
+            return nil
+        }
         return try decode(stored, SessionRow.init(encoded:))
     }
 
@@ -405,7 +435,10 @@ public struct GroupMachine: StateMachine {
         let expired = indexes[shard]?.takeEnded(by: deadline, limit: SessionLimits.evictionsMax) ?? []
         guard !expired.isEmpty else { return }
         for entry in expired {
-            let key = SessionKey(shard: shard, token: entry.token)
+            guard let token = SessionToken(entry.token) else {
+                throw .corruption(place: "the session rows of shard \(shard)")
+            }
+            let key = SessionKey(shard: shard, token: token)
             let end = sessions[key]?.end ?? entry.end
             invariant(end <= now || plant != nil, "a session of shard \(shard) ends at \(end), and log time is \(now)")
             try setRow(shard, family, SessionEndRow.key(entry.end, entry.token), nil, at: index, in: &context)
@@ -428,10 +461,10 @@ public struct GroupMachine: StateMachine {
         case .frozen(_, let epoch): return .refused(.frozen(ShardEpoch(shard: shard, epoch: epoch)))
         case .gone, nil: return .refused(.wrongGroup(shard: shard))
         }
-        guard token.count == SessionStamp.tokenBytes, let family = context.families[ShardRecord.family(shard)] else {
+        guard let known = SessionToken(token), let family = context.families[ShardRecord.family(shard)] else {
             return .stepped
         }
-        let key = SessionKey(shard: shard, token: token)
+        let key = SessionKey(shard: shard, token: known)
         guard var row = try row(key, family: family, in: context), !row.isClosed else { return .stepped }
         _ = try self.index(of: shard, in: context)
         let origin = indexes[shard]?.remove(end: row.end, token: token)?.origin ?? 0

@@ -94,7 +94,7 @@ public struct SessionRow: Sendable, Equatable {
     }
 
     /// Only a write that is admitted changes the row.
-    mutating func admit(_ stamp: SessionStamp) -> Admission {
+    mutating func admit(_ stamp: PlainStamp) -> Admission {
         if let answer = answer(to: stamp.sequence) { return .answered(answer) }
         guard stamp.sequence >= lowest else { return .forgotten }
         let (before, bound) = (lowest, min(stamp.lowestUnanswered, stamp.sequence))
@@ -136,6 +136,11 @@ public struct SessionRow: Sendable, Equatable {
 
     package var encoded: [UInt8] {
         var writer = ByteWriter(reserving: 24 + answers.count * 4)
+        encode(to: &writer)
+        return writer.bytes
+    }
+
+    func encode(to writer: inout ByteWriter) {
         writer.byte(isClosed ? 2 : 1)
         writer.varint(end)
         writer.varint(lowest)
@@ -146,7 +151,6 @@ public struct SessionRow: Sendable, Equatable {
             previous = answer.sequence
             answer.reply.encode(to: &writer)
         }
-        return writer.bytes
     }
 
     public init(encoded: [UInt8]) throws(CodingError) {

@@ -220,11 +220,16 @@ public enum ShardRows {
     package static func record(_ value: [UInt8], end: Milliseconds? = nil, version: UInt64 = 0) -> [UInt8] {
         var record: [UInt8] = []
         record.reserveCapacity(17 + value.count)
+        appendHead(end: end, version: version, to: &record)
+        record += value
+        return record
+    }
+
+    /// What a record has before its value.
+    static func appendHead(end: Milliseconds?, version: UInt64, to record: inout [UInt8]) {
         record.append((end == nil ? 0 : endFlag) | (version == 0 ? 0 : versionFlag))
         if let end { append(end, to: &record) }
         if version != 0 { append(version, to: &record) }
-        record += value
-        return record
     }
 
     private static func append(_ number: UInt64, to record: inout [UInt8]) {

@@ -5,11 +5,12 @@ internal import Synchronization
 
 /// The event loops that all connections of a process share.
 package enum EventLoops {
-    /// For a program, before its first connection: a loop for every other processor, unless NIO_SINGLETON_GROUP_LOOP_COUNT says how
-    /// many. Writers, readers and engines need the others, and what passes from loop to loop wakes a thread each time.
-    package static func prepare() {
+    /// For a program, before its first connection. NIO_SINGLETON_GROUP_LOOP_COUNT says how many there are; otherwise a node has one, which
+    /// takes a request from its socket to the driver and its answer back without waking another thread (decision 0058), and a client one
+    /// for every other processor.
+    package static func prepare(forNode: Bool) {
         guard getenv("NIO_SINGLETON_GROUP_LOOP_COUNT") == nil else { return }
-        NIOSingletons.groupLoopCountSuggestion = max(1, System.coreCount / 2)
+        NIOSingletons.groupLoopCountSuggestion = forNode ? 1 : max(1, System.coreCount / 2)
     }
 
     /// One after the other.

@@ -56,6 +56,19 @@ def moving_every_shard_there_and_back_loses_nothing(engine):
                 cluster.wait_replicas_agree(gid)
 
 
+@check(["mixed"])
+def nodes_with_several_event_loops_lose_nothing(engine):
+    with Cluster(engine, shards=4).up({"NIO_SINGLETON_GROUP_LOOP_COUNT": "3"}) as cluster:
+        with Writers(cluster, count=6) as writers:
+            wait_for("appends", lambda: writers.total() > 100)
+            cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
+            cluster.wait_settled()
+            cluster.leader(100).kill()
+            before = writers.total()
+            wait_for("appends after the kill", lambda: writers.total() > before + 100)
+        writers.verify()
+
+
 @check(on_disk=True)
 def appends_survive_kill_of_all_nodes_three_times(engine):
     with Cluster(engine, groups=(100,), shards=4).up() as cluster:

@@ -203,8 +203,8 @@ def the_engine_benchmark_runs(engine):
         require(code != 0 and "empty" in err, f"a directory that is in use: {code} {err}")
 
 
-# Of a put in a batch of 32, without what the network needs: 9.4, 8.4 and 16.8 were counted, and libraries differ a little.
-ALLOCATIONS = {"rocksdb": 11.0, "lmdb": 10.0, "sqlite": 18.5}
+# Of a put in a batch of 32, without what the network needs: 2.8, 2.5 and 7.3 were counted, and libraries differ a little.
+ALLOCATIONS = {"rocksdb": 3.7, "lmdb": 3.4, "sqlite": 9.0}
 
 
 @check(["rocksdb", "lmdb", "sqlite"], builds=["write-cost"])
@@ -226,8 +226,8 @@ def a_put_allocates_no_more_than_it_did(engine):
         require(figures["allocations"] <= ALLOCATIONS[engine], f"{figures['allocations']:.2f} allocations for a put")
 
 
-# Likewise, with the making of its command: 26,800 and 47,000 were counted. LMDB maps more than valgrind has addresses for.
-INSTRUCTIONS = {"rocksdb": 31_000, "sqlite": 54_000}
+# Likewise, with the making of its command: 21,400 and 38,300 were counted. LMDB maps more than valgrind has addresses for.
+INSTRUCTIONS = {"rocksdb": 25_000, "sqlite": 44_000}
 
 
 @check(list(INSTRUCTIONS), builds=["write-cost"], slow="valgrind takes 7 s")

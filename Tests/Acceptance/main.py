@@ -23,6 +23,7 @@ import redis_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
+import runtime_counts  # noqa: F401
 import runner
 
 JOBS = 5

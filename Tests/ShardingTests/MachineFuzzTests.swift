@@ -14,6 +14,26 @@ import Testing
         try compare(payloads, gid: 7) { GroupMachine() }
     }
 
+    @Test(arguments: [1, 2, 3, 4] as [UInt64]) func aPutIsTheSameWhereItLies(seed: UInt64) throws {
+        var source = CommandSource(seed: seed)
+        let payloads = source.payloads(count: 2_000) { source in
+            let command = source.groupCommand()
+            return source.pick([command.encoded, command.proposal])
+        }
+        var puts = 0
+        for (_, bytes) in payloads {
+            guard case .write(let key, .put(let value), let stamp)? = try? GroupCommand(encoded: bytes) else {
+                #expect(PlainPut(encoded: bytes) == nil, "\(bytes.prefix(64))")
+                continue
+            }
+            let put = try #require(PlainPut(encoded: bytes))
+            #expect(Array(bytes[put.key]) == key && Array(bytes[put.value]) == value)
+            #expect(put.stamp == stamp.map(PlainStamp.init))
+            puts += 1
+        }
+        #expect(puts > 20)
+    }
+
     @Test(arguments: [1, 2, 3, 4] as [UInt64]) func everyEngineMakesTheSameOfAnyControllerCommand(seed: UInt64) throws {
         var source = CommandSource(seed: seed)
         let first = ControllerCommand.initialize(shardCount: 8, clusterID: [1, 2]).encoded(requestID: [])

@@ -21,7 +21,6 @@ package enum Program {
         signal(SIGPIPE, SIG_IGN)
         // Who started us may ignore how its children end; we must hear it of ours.
         signal(SIGCHLD, SIG_DFL)
-        FlotillaClient.prepareProcess()
         return await run(ArgumentText.commandLine())
     }
 
@@ -43,6 +42,7 @@ package enum Program {
                 arguments = translated
             }
             var command = try await Flotilla.asyncParseAsRoot(arguments)
+            FlotillaClient.prepareProcess(forNode: command is GroupVerb.Serve || command is ControllerVerb.Serve)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

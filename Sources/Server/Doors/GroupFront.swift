@@ -107,6 +107,10 @@ final class GroupFront: KvHandler {
                         }
                     }
                     guard isAdmitted != false else { continue }
+                    if commands.isEmpty {
+                        commands.reserveCapacity(requests.count)
+                        writers.reserveCapacity(requests.count)
+                    }
                     commands.append(command)
                     writers.append(asker)
                 }

@@ -120,8 +120,13 @@ final class Node<Machine: StateMachine>: Sendable {
         pacerTask = Task { await pacer.run() }
     }
 
-    var host: ReplicaHost<Machine>? { state.withLock { $0.host } }
-    var clusterID: [UInt8] { state.withLock { $0.core.cluster } }
+    // What each frame asks for is compiled for a group's machine: it would look types up at run time (decision 0058).
+    var host: ReplicaHost<Machine>? {
+        @_specialize(where Machine == GroupMachine) get { state.withLock { $0.host } }
+    }
+    var clusterID: [UInt8] {
+        @_specialize(where Machine == GroupMachine) get { state.withLock { $0.core.cluster } }
+    }
     /// Why this node doesn't take part, or its replica doesn't work; `nil`: it does.
     var obstacle: NodeStatus.Obstacle? {
         state.withLock { $0.core.condition }?.obstacle
@@ -251,6 +256,8 @@ final class Node<Machine: StateMachine>: Sendable {
         }
     }
 
+    /// The host's work for each entry is compiled with this.
+    @_specialize(where Machine == GroupMachine)
     private func run() throws(EngineError) {
         var configuration = ReplicaHost<Machine>.Configuration(staging: directory.staging)
         configuration.driver.retainedEntries = options.retainedEntries
@@ -447,6 +454,7 @@ final class Node<Machine: StateMachine>: Sendable {
         return address(of: member)
     }
 
+    @_specialize(where Machine == GroupMachine)
     func address(of member: Member) -> String {
         state.withLock { state in
             // Nearly always: then nothing else is looked up.

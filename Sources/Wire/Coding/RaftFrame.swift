@@ -51,10 +51,10 @@ public struct RaftFrame: Sendable, Equatable {
             case (1, .bytes): clusterID = Array(try reader.blob())
             case (2, .bytes): envelopes.append(try Envelope(try reader.blob()))
             case (3, .bytes):
-                guard let text = String(validating: try reader.blob(), as: UTF8.self) else {
-                    throw CodingError("message")
-                }
-                fromAddress = text
+                // `String(validating:as:)` looks types up at run time. What isn't UTF-8 is replaced here.
+                let text = try reader.blob()
+                fromAddress = String(decoding: text, as: UTF8.self)
+                guard fromAddress.utf8.elementsEqual(text) else { throw CodingError("message") }
             default: try reader.skip(field)
             }
         }

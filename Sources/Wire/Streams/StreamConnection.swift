@@ -80,6 +80,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private var context: ChannelHandlerContext?
     private var streams: [HTTP2StreamID: MessageStream] = [:]
     private var due: [MessageStream] = []
+    /// Those that were due when `work` began; between its calls, only their room.
+    private var looked: [MessageStream] = []
     /// Streams that are refused, and have not been told.
     private var refusals: [HTTP2StreamID: HPACKHeaders] = [:]
     private var writer = ByteWriter()
@@ -250,15 +252,19 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     }
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        // There are several for each frame, and a cast that fails takes long.
-        let kind = type(of: event)
-        if kind == NIOHTTP2WindowUpdatedEvent.self, let update = event as? NIOHTTP2WindowUpdatedEvent {
+        if let update: NIOHTTP2WindowUpdatedEvent = Self.cast(event) {
             guard update.streamID == .rootStream, let size = update.inboundWindowSize else { return }
             window = size
             if window <= limits.windowBytes / 2 { workSoon() }
-        } else if kind == StreamClosedEvent.self, let end = event as? StreamClosedEvent {
+        } else if let end: StreamClosedEvent = Self.cast(event) {
             forget(end.streamID)
         }
+    }
+
+    /// There are several for each frame, and `as?` takes long. `Event` is the type of what an `Any` holds (SE-0352, from Swift 6 on).
+    @inline(__always)
+    private static func cast<Event, Wanted>(_ event: Event) -> Wanted? {
+        Event.self == Wanted.self ? unsafeBitCast(event, to: Wanted.self) : nil
     }
 
     /// No window holds headers back: a client that takes nothing could have any number of them pile up.
@@ -306,10 +312,12 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
                 write(HTTP2Frame(streamID: id, payload: .rstStream(.noError)), context)
             }
         }
-        for stream in exchange(&due, with: []) {
+        swap(&due, &looked)
+        for stream in looked {
             stream.isDue = false
             stream.look(context, &writer)
         }
+        looked.removeAll(keepingCapacity: true)
         if writer.bytes.capacity > Self.frameBytesMax { writer = ByteWriter() }
         if exchange(&hasWritten, with: false) { context.flush() }
     }

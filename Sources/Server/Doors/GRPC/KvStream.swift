@@ -136,6 +136,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func speak(into message: inout ByteWriter) -> Bool {
         var (answers, bytes) = ([KvResponse](), 0)
         state.withLock { state in
+            answers.reserveCapacity(min(state.answers.count, 1_024))
             while let next = state.answers.first, answers.isEmpty || bytes < Self.messageBytesMax {
                 bytes += next.payloadBytes
                 answers.append(next)

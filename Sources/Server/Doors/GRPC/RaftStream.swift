@@ -7,18 +7,9 @@ internal import Wire
 
 /// The Raft messages that one node sends to this one. Nothing is said in return.
 final class RaftStream<Machine: StateMachine>: StreamSpeaker {
-    private struct State {
-        var unpacker = EnvelopeUnpacker()
-        /// Pieces are held until their message is whole.
-        var leases: [MemoryLease] = []
-        var status: CallStatus?
-        var bell: StreamBell?
-        var sender: ReplicaID?
-    }
-
     private let node: Node<Machine>
     private let account: StreamAccount
-    private let state = Mutex(State())
+    private let state = Mutex(RaftStreamState())
 
     init(_ node: Node<Machine>, _ account: StreamAccount) {
         self.node = node
@@ -71,4 +62,14 @@ final class RaftStream<Machine: StateMachine>: StreamSpeaker {
         }
         if let sender { node.lostTouch(with: sender) }
     }
+}
+
+/// Within the class it would be generic.
+private struct RaftStreamState {
+    var unpacker = EnvelopeUnpacker()
+    /// Pieces are held until their message is whole.
+    var leases: [MemoryLease] = []
+    var status: CallStatus?
+    var bell: StreamBell?
+    var sender: ReplicaID?
 }

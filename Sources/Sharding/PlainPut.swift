@@ -1,0 +1,77 @@
+internal import Bytes
+package import Keyspace
+
+/// A `GroupCommand` that puts a value, read where it lies. Most commands are such, and every replica applies each of them: nothing is
+/// copied before it goes into the engine's batch.
+package struct PlainPut {
+    /// Places in the command.
+    package let key: Range<Int>
+    package let value: Range<Int>
+    package let stamp: PlainStamp?
+
+    /// `nil`: it is another command, or one with a flaw; `GroupCommand(encoded:)` says which.
+    package init?(encoded: [UInt8]) {
+        var reader = ByteReader(encoded, place: "put")
+        do throws(CodingError) {
+            var tag = try reader.byte()
+            if tag == GroupCommand.versioned { tag = try reader.byte() }
+            guard tag == 1 || tag == 10 else { return nil }
+            key = try reader.blobPlace()
+            let origin = tag == 10 ? try reader.fixed32() : 0
+            stamp = try reader.optional { (reader) throws(CodingError) in
+                let token = try reader.blobPlace()
+                return PlainStamp(
+                    token: encoded.withUnsafeBytes { SessionToken(UnsafeRawBufferPointer(rebasing: $0[token])) },
+                    end: try reader.varint(), sequence: try reader.varint(), lowestUnanswered: try reader.varint(),
+                    origin: origin)
+            }
+            guard try reader.byte() == 1 else { return nil }
+            value = try reader.blobPlace()
+            try reader.finish()
+        } catch {
+            return nil
+        }
+    }
+}
+
+/// A `SessionStamp` that owns no memory.
+package struct PlainStamp: Equatable {
+    /// `nil`: what stands in its place has another length.
+    let token: SessionToken?
+    let end: UInt64
+    let sequence: UInt64
+    let lowestUnanswered: UInt64
+    let origin: UInt32
+}
+
+extension PlainStamp {
+    package init(_ stamp: SessionStamp) {
+        self.init(
+            token: SessionToken(stamp.token), end: stamp.end, sequence: stamp.sequence,
+            lowestUnanswered: stamp.lowestUnanswered, origin: stamp.origin)
+    }
+}
+
+/// The bytes of a session's token.
+struct SessionToken: Hashable {
+    private let first: UInt64
+    private let second: UInt64
+
+    /// `nil`: they are too few or too many.
+    init?(_ bytes: UnsafeRawBufferPointer) {
+        guard bytes.count == SessionStamp.tokenBytes else { return nil }
+        first = bytes.loadUnaligned(as: UInt64.self)
+        second = bytes.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
+    }
+
+    init?(_ bytes: [UInt8]) {
+        guard let token = bytes.withUnsafeBytes({ SessionToken($0) }) else { return nil }
+        self = token
+    }
+
+    var bytes: [UInt8] { withUnsafeBytes(of: (first, second)) { Array($0) } }
+
+    func append(to writer: inout ByteWriter) {
+        withUnsafeBytes(of: (first, second)) { writer.bytes.append(contentsOf: $0) }
+    }
+}
