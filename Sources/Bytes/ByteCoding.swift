@@ -14,7 +14,7 @@ public struct ByteWriter: Sendable {
 
     /// What `write` writes.
     @inlinable public static func bytes(_ write: Appending) -> [UInt8] {
-        var writer = ByteWriter()
+        var writer = ByteWriter(reserving: 32)
         write(&writer)
         return writer.bytes
     }

@@ -10,7 +10,8 @@ import time
 
 from abort_checks import all_at
 from checks import check
-from harness import PROGRAM, Cluster, Writers, own_mounts, preloaded, require, wait_for
+from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, preloaded, require, wait_for
+from overload_checks import ask
 from redis_checks import NO_ELECTIONS, Line
 
 # Each sync takes 10 ms more, and none ends while there is a file at CHECK_STALL.
@@ -112,19 +113,31 @@ def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
         print(f"{resumed} bytes were not fetched again")
 
 
-@check(["mixed"])
-def members_of_three_engines_share_an_export(engine):
-    """One, unless whoever knows the source's own form has had it made before another one asks: then two."""
-    with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"}) as cluster:
-        source = cluster.query()["shards"][0]
+@check(["mixed", "rocksdb"])
+def members_of_several_engines_share_an_export(engine):
+    """Also if the one of LMDB, which knows only the portable form, asks long after the others."""
+    with Cluster(engine, controllers=1, shards=1) as cluster:
+        members = dict(zip(cluster.group(101), free_ports(3)))
+        late = cluster.group(101)[1]
+        late.engine = "lmdb"
+        for node, port in members.items():
+            node.arguments = lambda words=node.arguments() + ["--http-port", str(port)]: words
+        late.start({"FLOTILLA_FAILPOINTS": "before-fetch=2500,piece-fetched=1000"})
+        cluster.up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"})
+        require(cluster.query()["shards"] == [100], "the shard begins at the target")
         cluster.put_many([(f"key{number}", random.Random(number).randbytes(50_000).hex()) for number in range(100)])
-        cluster.move(0, 201 - source)
+
+        def heard(port):
+            page = ask(f"127.0.0.1:{port}", "/metrics")[1].decode()
+            return len(re.findall(r"^flotilla_network_peer_round_trip_time_seconds_count\S* [1-9]", page, re.M))
+
+        wait_for("the members to have heard each other", lambda: all(heard(port) == 2 for port in members.values()))
+        cluster.move(0, 101)
         wait_for("all to fetch", lambda: all(
-            any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(201 - source)))
-        # LMDB's member knows no other form.
-        chunks = [glob.glob(os.path.join(node.directory, "staging", "out-*", "0", "0.chunk")) for node in cluster.group(source)]
-        require(any(chunks), "no portable export is to be found")
-        require(all(len(each) <= 1 for each in chunks), f"the same export was made twice: {chunks}")
+            any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(101)))
+        exports = [glob.glob(os.path.join(node.directory, "staging", "out-*", "0")) for node in cluster.group(100)]
+        require(all(len(each) <= 1 for each in exports), f"a node has two exports of the shard: {exports}")
+        require(any(os.path.exists(f"{export}/0.chunk") for each in exports for export in each), "none is portable")
 
 
 @check(["rocksdb"])

@@ -203,8 +203,11 @@ final class MoveTarget: Sendable {
         var isFetched = false
         defer { if Task.isCancelled, !isFetched { staging.leave(directory) } else { staging.removeSoon(directory) } }
         let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
+        await Failpoint.reach("before-fetch")
+        // All members are to share one export, whoever asks first and however late the last one does.
+        let formats = node.probe.common(of: host.formats)
         let (fetched, holder) = try await fetch(
-            order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: host.formats,
+            order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: formats,
             into: directory, progress)
         isFetched = true
         guard let through = fetched.header.withUnsafeBytes({ bigEndianNumber($0) }) else {

@@ -283,8 +283,8 @@ final class Node<Machine: StateMachine>: Sendable {
                 guard let status = self?.host?.status else { return [] }
                 return status.membership.members.filter { $0.id != status.id }
             } ask: { [weak self] member in
-                guard let self else { return false }
-                return await identify(address(of: member))?.id == member.id
+                guard let self else { return nil }
+                return await identify(address(of: member))
             }
         }
         probeTask.withLock { $0 = task }

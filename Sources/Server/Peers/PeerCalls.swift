@@ -18,6 +18,8 @@ struct Identified: Sendable {
     var blockedAt: LogIndex
     /// Its directory has, or has had, the rows of a member.
     var wasMember: Bool
+    /// In which its engine takes families; none from a program that doesn't say.
+    var formats: [String]
     /// The addresses with which it was started.
     var cluster: [String]
     var answer: BootstrapCore.Answer
@@ -64,7 +66,7 @@ struct PeerCalls: Sendable {
         return Identified(
             id: ReplicaID(response.id), clusterID: response.clusterID.array,
             isShortOfSpace: response.shortOfSpace, blockedAt: response.blockedAt, wasMember: response.wasMember,
-            cluster: response.cluster,
+            formats: response.formats, cluster: response.cluster,
             answer: BootstrapCore.Answer(incarnation: found, record: record))
     }
 

@@ -5,7 +5,7 @@ internal import Synchronization
 internal import Telemetry
 
 /// Measures how long the other members take to answer a small call. (The Raft stream goes one way, and its messages wait
-/// for disks.)
+/// for disks.) It keeps what they say of their engines.
 final class PeerProbe: Sendable {
     private static let interval: Duration = .seconds(2)
 
@@ -15,15 +15,17 @@ final class PeerProbe: Sendable {
         var last: UInt64 = 0
         /// Monotonic milliseconds; `nil` before the first answer.
         var heardAt: UInt64?
+        /// As it said last; none before that.
+        var formats: [String] = []
     }
 
     private let peers = Mutex<[ReplicaID: Peer]>([:])
 
     /// - Parameters:
     ///   - members: the others, as of now.
-    ///   - ask: whether the node at an address has answered. Has its own deadline.
+    ///   - ask: what the member answers, if it does. Has its own deadline.
     func run(
-        members: @Sendable () -> [Member], ask: @escaping @Sendable (Member) async -> Bool
+        members: @Sendable () -> [Member], ask: @escaping @Sendable (Member) async -> Identified?
     ) async {
         while !Task.isCancelled {
             let members = members()
@@ -31,8 +33,8 @@ final class PeerProbe: Sendable {
                 for member in members {
                     group.addTask {
                         let start = HostClock.nanoseconds()
-                        guard await ask(member) else { return }
-                        self.heard(member, HostClock.nanoseconds() - start)
+                        guard let answer = await ask(member), answer.id == member.id else { return }
+                        self.heard(answer, of: member, after: HostClock.nanoseconds() - start)
                     }
                 }
             }
@@ -47,15 +49,22 @@ final class PeerProbe: Sendable {
         }
     }
 
-    private func heard(_ member: Member, _ nanoseconds: UInt64) {
+    private func heard(_ answer: Identified, of member: Member, after nanoseconds: UInt64) {
         let now = HostClock.monotonic()
         peers.withLock { peers in
             var peer = peers[member.id] ?? Peer(address: member.address)
             peer.roundTrips.record(nanoseconds)
             peer.last = nanoseconds
             peer.heardAt = now
+            peer.formats = answer.formats
             peers[member.id] = peer
         }
+    }
+
+    /// Those of these forms that no other member is known to lack, also none that is away by now.
+    func common(of formats: [String]) -> [String] {
+        let others = peers.withLock { $0.values.map(\.formats) }.filter { !$0.isEmpty }
+        return formats.filter { format in others.allSatisfy { $0.contains(format) } }
     }
 
     /// The others, by id, as a status shows them.

@@ -405,6 +405,9 @@ public nonisolated struct Flotilla_V1_IdentifyResponse: Sendable {
   /// Its directory has, or has had, the rows of a member.
   public var wasMember: Bool = false
 
+  /// Forms in which its engine takes families.
+  public var formats: [String] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1447,7 +1450,7 @@ nonisolated extension Flotilla_V1_IdentifyRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1464,6 +1467,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       case 7: try { try decoder.decodeSingularBoolField(value: &self.shortOfSpace) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.blockedAt) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.wasMember) }()
+      case 10: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
       default: break
       }
     }
@@ -1497,6 +1501,9 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if self.wasMember != false {
       try visitor.visitSingularBoolField(value: self.wasMember, fieldNumber: 9)
     }
+    if !self.formats.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.formats, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1510,6 +1517,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if lhs.shortOfSpace != rhs.shortOfSpace {return false}
     if lhs.blockedAt != rhs.blockedAt {return false}
     if lhs.wasMember != rhs.wasMember {return false}
+    if lhs.formats != rhs.formats {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

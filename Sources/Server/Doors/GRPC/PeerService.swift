@@ -54,6 +54,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response.shortOfSpace = node.space.isShort
         response.blockedAt = node.blockedAt
         response.wasMember = node.directory.identity.hasJoined == true
+        response.formats = node.engine.capabilities.formats
         return response
     }
 
