@@ -42,6 +42,9 @@ struct Knobs {
     /// Groups are lost for good with what they have acknowledged.
     let losesData: Bool
 
+    /// A follower gets one entry for each round trip.
+    let isSlow: Bool
+
     init(_ random: inout SplitMix64, _ options: World.Options) {
         func pick<Value>(_ values: [Value]) -> Value { values[Int.random(in: values.indices, using: &random)] }
         // There it is the load that is out of the ordinary.
@@ -53,7 +56,7 @@ struct Knobs {
         configuration.core.inflightMessagesMax = pick(isHot ? [64] : [1, 3, 64])
         configuration.core.memoryBytesMax = pick([0, 2_000, 1 << 20])
         // What waits must be done with in bounded time, so a group that takes one entry at a time takes little in.
-        let isSlow = configuration.core.appendBytesMax == 120 && configuration.core.inflightMessagesMax == 1
+        isSlow = configuration.core.appendBytesMax == 120 && configuration.core.inflightMessagesMax == 1
         configuration.core.unappliedBytesMax = isSlow ? 1_000 : pick([1_500, 20_000, 64 << 20])
         configuration.core.unappliedBytesMin = pick([0, 1_000, 16 << 20])
         configuration.core.urgentBytesMax = 4_000

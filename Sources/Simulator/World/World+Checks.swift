@@ -304,8 +304,20 @@ extension World {
 
     mutating func checkLeaders() throws {
         for group in groups.map(\.gid) where leader(of: group) == nil && group != absentTarget {
+            let due = wakesAt + options.healingTime / 2
+            guard now >= due else { return queue.schedule(.leadersAreDue, at: due) }
             try violate(
                 "group \(group) has no leader \(options.healingTime / 2) ms after everything healed")
+        }
+    }
+
+    var isAnybodyBehind: Bool {
+        groups.map(\.gid).contains { gid in
+            guard let reference = leader(of: gid).flatMap({ nodes[$0].shell }) else { return false }
+            return groups[gid].nodes.contains { node in
+                reference.driver.core.membership[nodes[node].id]?.incarnation == nodes[node].incarnation
+                    && nodes[node].shell.map { $0.applied != reference.applied } == true
+            }
         }
     }
 

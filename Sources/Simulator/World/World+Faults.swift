@@ -211,6 +211,7 @@ extension World {
         isHealed = true
         network = Network()
         for node in nodes.indices {
+            wakesAt = max(wakesAt, nodes[node].pausedUntil)
             nodes[node].pausedUntil = 0
             nodes[node].fullUntil = 0
             nodes[node].starvedUntil = 0

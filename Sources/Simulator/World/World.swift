@@ -123,6 +123,8 @@ public struct World {
     /// Every move that a map has had.
     var moved: Set<ShardEpoch> = []
     var isHealed = false
+    /// What a pause has put off comes when that was to end, also if all has healed before.
+    var wakesAt: UInt64 = 0
     /// What has gone wrong, and what operators have done, so far.
     var faults = 0
     var operations = 0
@@ -209,7 +211,12 @@ public struct World {
         while let (time, event) = queue.next() {
             now = time
             report.events += 1
-            if case .end = event { break }
+            if case .end = event {
+                // At that pace a follower gains nothing on its leader before the clients have stopped.
+                guard knobs.isSlow, now == options.faultyTime + options.healingTime, isAnybodyBehind else { break }
+                queue.schedule(.end, at: now + options.healingTime)
+                continue
+            }
             let place = place(of: event)
             do { try handle(event) } catch let error as EngineError {
                 guard let place else { throw error }
