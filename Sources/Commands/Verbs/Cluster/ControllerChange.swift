@@ -5,13 +5,19 @@ internal import Keyspace
 internal import Sharding
 
 /// A verb that changes the shard map, and tells what has come of it.
-protocol ControllerChange { var cluster: ClusterOptions { get } }
+protocol ControllerChange {
+    var cluster: ClusterOptions { get }
+    /// What it tells may be that keys are lost.
+    var mayLose: Bool { get }
+}
 extension ControllerVerb.Join: ControllerChange {}
 extension ControllerVerb.Leave: ControllerChange {}
-extension ControllerVerb.Move: ControllerChange {}
-extension ControllerVerb.GiveUp: ControllerChange {}
+extension ControllerVerb.Move: ControllerChange { var mayLose: Bool { forceAbort } }
+extension ControllerVerb.GiveUp: ControllerChange { var mayLose: Bool { true } }
 
 extension ControllerChange {
+    var mayLose: Bool { false }
+
     /// - Parameter told: what people hear of it besides the config's number, if anything.
     func change(
         _ body: (ControllerClient) async throws(ClientError) -> HeldMap, told: (HeldMap) async -> String = { _ in "" }
@@ -20,6 +26,8 @@ extension ControllerChange {
         let config = try await report { () throws(ClientError) in try await body(client) }
         if cluster.format == .json {
             try confirmJSON(ConfigOutput(config))
+            // The map doesn't show it.
+            if mayLose, case let words = await told(config), !words.isEmpty { note(words) }
         } else {
             let words = await told(config)
             try StandardOutput.confirm("OK, config \(config.map.number)\(words.isEmpty ? "" : "; \(words)")")
