@@ -53,7 +53,7 @@ public struct ClusterBench: Sendable {
         public var p99: Double
         public var p999: Double
         public var max: Double
-        /// CPU milliseconds of the servers for 1,000 operations (so: microseconds for each).
+        /// CPU milliseconds of the servers for 1,000 operations (so: microseconds for each); `nil`: none runs here, or one has ended.
         public var serverCPUPerThousand: Double?
         public var clientCPUPerThousand: Double
     }
@@ -87,6 +87,10 @@ public struct ClusterBench: Sendable {
         }
         func percentile(_ value: Double) -> Double { Double(histogram.valueAtPercentile(value)) / 1000 }
         let thousands = Double(Swift.max(1, operations)) / 1000
+        func taken(by pids: [Int32], since before: Int?) -> Double? {
+            guard let before, let now = cpuMicroseconds(pids) else { return nil }
+            return Double(now - before) / 1000 / thousands
+        }
         let errors = callers.reduce(0) { $0 + $1.errors }
         let notBegun = count == nil ? rate.map { Swift.max(0, Int($0 * seconds) - operations - errors) } : nil
         return Result(
@@ -94,9 +98,8 @@ public struct ClusterBench: Sendable {
             firstError: callers.compactMap(\.firstError).first, notBegun: notBegun,
             seconds: elapsed, operationsPerSecond: Double(operations) / elapsed, p50: percentile(50),
             p99: percentile(99), p999: percentile(99.9), max: Double(histogram.max) / 1000,
-            serverCPUPerThousand: serverPIDs.isEmpty
-                ? nil : Double(cpuMicroseconds(serverPIDs) - serverBefore) / 1000 / thousands,
-            clientCPUPerThousand: Double(cpuMicroseconds([getpid()]) - clientBefore) / 1000 / thousands)
+            serverCPUPerThousand: serverPIDs.isEmpty ? nil : taken(by: serverPIDs, since: serverBefore),
+            clientCPUPerThousand: taken(by: [getpid()], since: clientBefore) ?? 0)
     }
 
     /// Which operation is next, and when.
@@ -201,18 +204,20 @@ public struct ClusterBench: Sendable {
     }
 }
 
-/// User and system time of processes, in microseconds.
-func cpuMicroseconds(_ pids: [Int32]) -> Int {
+/// User and system time of processes, in microseconds; `nil`: one of them is gone.
+func cpuMicroseconds(_ pids: [Int32]) -> Int? {
     let ticksPerSecond = sysconf(Int32(_SC_CLK_TCK))
-    return pids.reduce(0) { sum, pid in
+    var sum = 0
+    for pid in pids {
         guard let text = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
             let close = text.lastIndex(of: ")")
-        else { return sum }
+        else { return nil }
         // After the name: state is field 3, utime 14, stime 15.
         let fields = text[text.index(after: close)...].split(separator: " ")
-        guard fields.count > 12, let user = Int(fields[11]), let system = Int(fields[12]) else { return sum }
-        return sum + (user + system) * 1_000_000 / ticksPerSecond
+        guard fields.count > 12, let user = Int(fields[11]), let system = Int(fields[12]) else { return nil }
+        sum += (user + system) * 1_000_000 / ticksPerSecond
     }
+    return sum
 }
 
 /// The processes that run nodes on this machine: children of this program's name with a `serve` verb.
