@@ -58,7 +58,7 @@ public protocol StorageEngine: AnyObject, Sendable {
 
     /// Makes every buffered batch durable.
     func sync() throws(EngineError)
-    /// Gives space back where the engine can do so at once (tests and tools; never needed for correctness).
+    /// Gives space back where the engine can do so at once (tools, and a node that is short of room; never needed for correctness).
     func compact() throws(EngineError)
     /// Makes everything durable and releases the directory. Further calls throw `closed`.
     func close() throws(EngineError)
