@@ -115,6 +115,18 @@ public struct WriteBatch: Sendable {
         bytes.removeAll(keepingCapacity: keepingCapacity)
     }
 
+    /// Empties it for the next writes, with its room, unless that is unusually large.
+    package mutating func recycle() {
+        operations.recycle()
+        bytes.recycle(bytesMax: 256 << 10)
+    }
+
+    /// Shows the value of the operation that was added last, which is a put.
+    package func withLastValue(_ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
+        let count = operations.last?.valueCount ?? 0
+        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0.suffix(count))) }
+    }
+
     /// Of the put or the delete that was added as this one, from 0.
     package func key(at number: Int) -> (family: FamilyID, key: [UInt8]) {
         let operation = operations[number]

@@ -49,11 +49,14 @@ struct Driving: Sendable {
         return true
     }
 
-    mutating func takeGathered(now: Milliseconds) -> [ReplicaInput] {
+    /// Those whose turn has come are the inputs from now on.
+    mutating func takeGathered(now: Milliseconds) {
         let leads = driver.core.isLeader
-        return proposals.take(
-            done: leads ? driver.core.commit : nil, begun: driver.core.lastPosition.index, now: now)
-            + reads.take(done: leads ? driver.core.confirmedReadRound : nil, begun: driver.core.readRound, now: now)
+        inputs.removeAll(keepingCapacity: true)
+        proposals.take(
+            done: leads ? driver.core.commit : nil, begun: driver.core.lastPosition.index, now: now, into: &inputs)
+        reads.take(
+            done: leads ? driver.core.confirmedReadRound : nil, begun: driver.core.readRound, now: now, into: &inputs)
     }
 
     /// - Parameters:

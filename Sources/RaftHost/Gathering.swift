@@ -1,3 +1,4 @@
+internal import Bytes
 package import RaftLog
 
 /// Requests of one kind that wait for those before them: callers are then served in few large batches, each with its messages
@@ -19,23 +20,23 @@ package struct Gathering<Request: Sendable>: Sendable {
 
     package mutating func add(_ request: Request) { requests.append(request) }
 
-    /// Those whose turn has come.
+    /// Appends those whose turn has come.
     ///
     /// - Parameters:
     ///   - done: the entries that are committed, or the rounds that are confirmed, end with this one; `nil`: this replica
     ///     doesn't lead, and refuses requests at once.
     ///   - begun: the last one that there is.
-    package mutating func take(done: UInt64?, begun: UInt64, now: Milliseconds) -> [Request] {
+    package mutating func take(done: UInt64?, begun: UInt64, now: Milliseconds, into taken: inout [Request]) {
         if let (number, since) = watched, done.map({ $0 >= number }) ?? true {
             if done != nil { isFar = now > since + Self.timeMax }
             watched = nil
         }
-        guard !requests.isEmpty else { return [] }
+        guard !requests.isEmpty else { return }
         let isUnderWay = done.map { $0 < begun } ?? false
-        if isUnderWay, !isFar, requests.count < Self.countMax, now < lastTaken + Self.timeMax { return [] }
-        defer { requests = [] }
+        if isUnderWay, !isFar, requests.count < Self.countMax, now < lastTaken + Self.timeMax { return }
         lastTaken = now
         if watched == nil { watched = (begun + 1, now) }
-        return requests
+        taken += requests
+        requests.recycle()
     }
 }

@@ -45,10 +45,3 @@ struct HostedStorage: @unchecked Sendable {
         }
     }
 }
-
-/// What the loop's writer has of a replica. Only whoever serves its `writes` has it.
-struct ReplicaWriter {
-    let storage: HostedStorage
-    var bound = BatchBound()
-    var hasFailed = false
-}

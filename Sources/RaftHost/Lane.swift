@@ -4,11 +4,14 @@ internal import RaftLog
 final class Lane: Sendable {
     typealias Job = @Sendable () -> Void
 
-    private let jobs = Mailbox<Job>()
+    /// A function that was an element itself would be wrapped in another one each time.
+    private struct Posted { let job: Job }
+
+    private let jobs = Mailbox<Posted>()
 
     /// False once closed: nobody will do it.
     @discardableResult
-    func post(_ job: @escaping Job) -> Bool { jobs.post(job) }
+    func post(_ job: @escaping Job) -> Bool { jobs.post(Posted(job: job)) }
 
     func close() { jobs.close() }
 
@@ -17,8 +20,8 @@ final class Lane: Sendable {
     /// - Parameter timer: called between jobs and when its time has come. It does what is due, and says when something is next, in
     ///   monotonic milliseconds.
     func run(timer: () -> Milliseconds? = { nil }) {
-        var batch: [Job] = []
-        while jobs.take(into: &batch, until: timer()) { for job in batch { job() } }
+        var batch: [Posted] = []
+        while jobs.take(into: &batch, until: timer()) { for posted in batch { posted.job() } }
     }
 }
 
@@ -27,11 +30,17 @@ final class Backlog<Element: Sendable>: @unchecked Sendable {
     /// The room of more is given back.
     private static var keptMax: Int { 256 }
 
+    private struct Service {
+        let serve: @Sendable ([Element]) -> Void
+        /// What the lane is given, the same each time.
+        let job: Lane.Job
+    }
+
     private let lane: Lane
     private let monitor = Monitor()
     private var elements: [Element] = []
     /// `nil`: not open yet, or closed.
-    private var serve: (@Sendable ([Element]) -> Void)?
+    private var service: Service?
     private var isServed = false
     /// Those that are served; then, empty, their room for the next ones.
     private var batch: [Element] = []
@@ -39,44 +48,47 @@ final class Backlog<Element: Sendable>: @unchecked Sendable {
     init(on lane: Lane) { self.lane = lane }
 
     /// - Parameter serve: one call at a time, in the order of the elements. It is kept until `close`.
-    func open(_ serve: @escaping @Sendable ([Element]) -> Void) { monitor.withLock { self.serve = serve } }
+    func open(_ serve: @escaping @Sendable ([Element]) -> Void) {
+        let service = Service(serve: serve) { [self] in serveAll() }
+        monitor.withLock { self.service = service }
+    }
 
     /// False if it isn't open: nobody will take it.
     @discardableResult
     func post(_ element: Element) -> Bool {
-        let count = monitor.withLock {
-            guard serve != nil else { return 0 }
-            elements.append(element)
-            return elements.count
+        let (service, isFirst) = monitor.withLock {
+            if self.service != nil { elements.append(element) }
+            return (self.service, elements.count == 1)
         }
-        if count == 1 { lane.post { [self] in serveAll() } }
-        return count > 0
+        if let service, isFirst { lane.post(service.job) }
+        return service != nil
     }
 
     private func serveAll() {
-        let serve = monitor.withLock {
-            guard let serve = self.serve else { return self.serve }
-            swap(&batch, &elements)
-            isServed = true
-            return serve
+        let service = monitor.withLock {
+            if self.service != nil {
+                swap(&batch, &elements)
+                isServed = true
+            }
+            return self.service
         }
-        guard let serve else { return }
-        serve(batch)
+        guard let service else { return }
+        service.serve(batch)
         batch.removeAll(keepingCapacity: batch.count <= Self.keptMax)
         monitor.withLock {
             isServed = false
-            if self.serve == nil { monitor.wakeAll() }
+            if self.service == nil { monitor.wakeAll() }
         }
     }
 
     /// Call once. Returns once all that was posted is served. What is left the caller does itself: the lane may be stuck with another group.
     func close() {
-        let (serve, rest) = monitor.withLock {
-            let serve = self.serve.take()
+        let (service, rest) = monitor.withLock {
+            let service = self.service.take()
             while isServed { _ = monitor.wait() }
             defer { elements = [] }
-            return (serve, elements)
+            return (service, elements)
         }
-        if !rest.isEmpty { serve?(rest) }
+        if !rest.isEmpty { service?.serve(rest) }
     }
 }

@@ -12,12 +12,12 @@ extension ReplicaHost: HostedGroup {
     func post(_ input: ReplicaInput) -> Bool { takeTurn(inbox.post(input)) }
 
     @discardableResult
-    func post(_ inputs: [ReplicaInput]) -> Bool { takeTurn(inbox.post(inputs)) }
+    func post(adding add: (inout [ReplicaInput]) -> Void) -> Bool { takeTurn(inbox.post(adding: add)) }
 
     /// The loop's thread takes it to the driver: for threads that others may have to wait for, since they have little
     /// of the processor or more to do.
     func leave(_ inputs: [ReplicaInput]) {
-        guard case .turn = inbox.post(inputs), !passTurn() else { return }
+        guard case .turn = inbox.post(adding: { $0 += inputs }), !passTurn() else { return }
         takeTurn(roundsMax: Self.roundsMax)
     }
 
@@ -53,7 +53,8 @@ extension ReplicaHost: HostedGroup {
             handle(input, &driving.driver, now: now)
             waitsOnly = false
         }
-        for input in driving.takeGathered(now: now) {
+        driving.takeGathered(now: now)
+        for input in driving.inputs {
             handle(input, &driving.driver, now: now)
             waitsOnly = false
         }
@@ -67,7 +68,9 @@ extension ReplicaHost: HostedGroup {
             return
         }
         repeat {
-            carryOut(driving.driver.effects(now: now), driving.driver.core)
+            let effects = driving.driver.effects(now: now)
+            carryOut(effects, driving.driver.core)
+            driving.driver.recycle(consume effects)
         } while driving.driver.hasMoreToWrite
         let endsRest = driving.endsRest(now: now)
         tickIsDue.store(driving.nextTick, ordering: .relaxed)
@@ -130,15 +133,12 @@ extension ReplicaHost: HostedGroup {
         if !effects.messages.isEmpty { transport.send(effects.messages, membership: core.membership) }
         if let write = effects.write { writes.post(write) }
         if !effects.readyReads.isEmpty {
-            let ready = waiters.withLock { table in
-                effects.readyReads.compactMap { table.take($0) }
-            }
             var reads: [ClientRead] = []
-            for waiter in ready {
-                switch waiter {
-                case .reads(let more): reads += more
+            for token in effects.readyReads {
+                switch waiters.withLock({ $0.take(token) }) {
+                case .reads(let more): if reads.isEmpty { reads = more } else { reads += more }
                 case .read(let done): reading.answerFromEngine(done)
-                case .proposal: break
+                case .proposal, nil: break
                 }
             }
             if !reads.isEmpty { configuration.clientLoop { [reading, reads] in reading.answer(reads) } }

@@ -1,7 +1,19 @@
+internal import Bytes
 internal import Engines
 internal import Glibc
 internal import RaftLog
 internal import Synchronization
+
+/// What the loop's writer has of a replica. Only whoever serves its `writes` has it.
+struct ReplicaWriter: @unchecked Sendable {
+    let storage: HostedStorage
+    let view: SnapshotOnDemand
+    /// Between writes they are empty, and keep their room.
+    var batch: StorageBatch?
+    var outcomes: [HostedStorage.Outcome] = []
+    var bound = BatchBound()
+    var hasFailed = false
+}
 
 /// What the loop's writer does for this replica.
 extension ReplicaHost {
@@ -31,7 +43,8 @@ extension ReplicaHost {
                 bytes += rest[rest.startIndex + count].bytes
                 count += 1
             }
-            writer.bound.wrote(bytes, in: try write(rest.prefix(count), writer.storage))
+            let time = try write(rest.prefix(count), &writer)
+            writer.bound.wrote(bytes, in: time)
             rest.removeFirst(count)
         }
     }
@@ -41,16 +54,18 @@ extension ReplicaHost {
 
     /// - Returns: How long the disk took, and what was made for it.
     private func write(
-        _ requests: ArraySlice<WriteRequest>, _ storage: HostedStorage
+        _ requests: ArraySlice<WriteRequest>, _ writer: inout ReplicaWriter
     ) throws(EngineError) -> Milliseconds {
         let start = HostClock.monotonic()
-        let (batch, outcomes) = try writing.withLock { _ throws(EngineError) in try execute(requests, storage) }
+        var batch = writer.batch.take() ?? newBatch(over: writer.view)
+        try writing.withLock { _ throws(EngineError) in try execute(requests, &writer, in: &batch) }
         let time = HostClock.monotonic() - start
-        let completed = outcomes.map { ReplicaInput.completed($0.completion) }
+        defer { writer.outcomes.recycle() }
+        let outcomes = writer.outcomes
         var late = outcomes.reduce(0) { $0 + $1.abandoned.count }
         for request in requests { late += request.commands.count { $0.token.map(WaiterTable.isEarly) == false } }
         let isLong = late > Self.quickAnswersMax
-        if isLong { leave(completed) }
+        if isLong { leave(outcomes.map { .completed($0.completion) }) }
         if late > 0 {
             for outcome in outcomes {
                 for token in outcome.abandoned { takeWaiter(token)?.fail(.unknown) }
@@ -58,40 +73,45 @@ extension ReplicaHost {
             answer(outcomes, early: false)
         }
         // One round only: nobody else can write what comes of it.
-        if !isLong, case .turn = inbox.post(completed) { takeTurn(roundsMax: 1) }
+        if !isLong, case .turn = inbox.post(adding: { for done in outcomes { $0.append(.completed(done.completion)) } })
+        {
+            takeTurn(roundsMax: 1)
+        }
         if !batch.unmapped.isEmpty { chores.post(.drop(batch.unmapped)) }
         if batch.tookFamilies { chores.post(.stock) }
+        batch.recycle()
+        writer.batch = consume batch
         return time
     }
 
-    private func execute(
-        _ requests: ArraySlice<WriteRequest>, _ storage: HostedStorage
-    ) throws(EngineError) -> (StorageBatch, [HostedStorage.Outcome]) {
-        let view = SnapshotOnDemand(engine)
-        defer { view.close() }
-        var batch = StorageBatch(view: view) { [self] () throws(EngineError) in
+    /// The host keeps it, and outlives every use of it.
+    private func newBatch(over view: SnapshotOnDemand) -> StorageBatch {
+        var batch = StorageBatch(view: view) { [unowned self] () throws(EngineError) in
             try whenThereIsRoom { () throws(EngineError) in try families.take() }
         }
-        batch.reserve(for: requests)
-        batch.writeOut = { [self] (full) throws(EngineError) in
+        batch.writeOut = { [unowned self] (full) throws(EngineError) in
             try writeWhenThereIsRoom(full)
             loop.noteWrite(ending: nil)
             view.close()
             return view
         }
-        var outcomes: [HostedStorage.Outcome] = []
-        outcomes.reserveCapacity(requests.count)
-        for request in requests { outcomes.append(try storage.execute(request, &batch)) }
-        batch.writeOut = nil
-        view.close()
+        return batch
+    }
+
+    private func execute(
+        _ requests: ArraySlice<WriteRequest>, _ writer: inout ReplicaWriter, in batch: inout StorageBatch
+    ) throws(EngineError) {
+        defer { writer.view.close() }
+        batch.reserve(for: requests)
+        for request in requests { writer.outcomes.append(try writer.storage.execute(request, &batch)) }
+        writer.view.close()
         // Whoever hears that something is done needs to know that a majority has it. That it was written here matters to who reads
         // here, and reads wait for that.
-        if outcomes.contains(where: { $0.answer != nil }) {
-            configuration.clientLoop { [self, outcomes] in answer(outcomes, early: true) }
+        if writer.outcomes.contains(where: { $0.answer != nil }) {
+            configuration.clientLoop { [self, outcomes = writer.outcomes] in answer(outcomes, early: true) }
         }
         try writeWhenThereIsRoom(batch)
         loop.noteWrite(ending: layout.gid)
-        return (batch, outcomes)
     }
 
     private func answer(_ outcomes: [HostedStorage.Outcome], early: Bool) {
@@ -146,7 +166,7 @@ extension ReplicaHost {
 
 /// The engine as it is when its first row is read, and again after each `close`: a batch that only adds to the log takes no snapshot.
 /// Nobody else changes what the writer reads.
-private final class SnapshotOnDemand: ReadView {
+final class SnapshotOnDemand: ReadView {
     private let engine: any StorageEngine
     private var taken: (any ReadSnapshot)?
 

@@ -206,7 +206,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         let tickInterval = max(1, configuration.driver.core.heartbeatInterval / 5)
         driving = Mutex(Driving(driver, tickInterval: tickInterval, now: now))
         tickIsDue = Atomic(now + tickInterval)
-        writer = Mutex(ReplicaWriter(storage: opened.storage))
+        writer = Mutex(ReplicaWriter(storage: opened.storage, view: SnapshotOnDemand(loop.engine)))
         published = Mutex(ReplicaStatus(id: id))
         publish(driver, condition: nil, sent: 0)
         writes.open { [self] in write($0) }
@@ -259,23 +259,18 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
 
     @usableFromInline
     func submit(_ commands: [[UInt8]], of together: any AnyProposals, reads: [ClientRead]) {
-        let inputs = waiters.withLock { table -> [ReplicaInput]? in
+        let posted = waiters.withLock { table -> TurnQueue<ReplicaInput>.Posted in
             guard !table.isStopped, table.count + commands.count + reads.count <= configuration.pendingRequestsMax
-            else { return nil }
-            return table.add(commands, of: together, reads: reads)
+            else { return .closed }
+            return inbox.leave { table.add(commands, of: together, reads: reads, to: &$0) }
         }
-        guard let inputs else {
+        switch posted {
+        case .queued: break
+        case .turn: configuration.clientLoop { [self] in post { _ in } }
+        case .closed:
             for place in commands.indices { together.fail(place, .busy) }
             for read in reads { read.refuse() }
-            return
         }
-        if inbox.leave(inputs) { configuration.clientLoop { [self] in post([]) } }
-    }
-
-    /// The same for proposals that have nothing in common but their moment.
-    @inlinable
-    public func submit(proposals: [Proposal<Machine.Reply>], reads: [ClientRead]) {
-        submit(proposals.map { $0.payload }, reads: reads) { proposals[$0].done($1) }
     }
 
     public func change(_ change: MembershipChange) async -> Result<LogPosition, RaftCore.ChangeRefusal> {
@@ -306,7 +301,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     }
 
     /// Messages from the network.
-    public func receive(_ messages: [Message]) { post(messages.map { ReplicaInput.message($0) }) }
+    public func receive(_ messages: [Message]) { post { for message in messages { $0.append(.message(message)) } } }
 
     /// The connection with another replica has broken: if it leads, an election needn't wait for a timeout.
     public func lostTouch(with peer: ReplicaID) { post(.lostTouch(peer)) }

@@ -26,20 +26,22 @@ final class TurnQueue<Element: Sendable>: @unchecked Sendable {
         }
     }
 
-    func post(_ more: [Element]) -> Posted {
+    /// - Parameter add: appends any number of them, and touches nothing else.
+    func post(adding add: (inout [Element]) -> Void) -> Posted {
         monitor.withLock {
             guard !isClosed else { return .closed }
-            elements.append(contentsOf: more)
+            add(&elements)
             return elements.isEmpty ? .queued : take()
         }
     }
 
-    /// Adds them without taking the turn. True: nobody else will come for them, so the caller posts soon, if only nothing.
-    func leave(_ more: [Element]) -> Bool {
+    /// The same without taking the turn. `turn`: nobody else will come for them, so the caller posts soon, if only nothing.
+    func leave(adding add: (inout [Element]) -> Void) -> Posted {
         monitor.withLock {
-            guard !isClosed, !more.isEmpty else { return false }
-            defer { elements.append(contentsOf: more) }
-            return !isTaken && elements.isEmpty
+            guard !isClosed else { return .closed }
+            let isAwaited = isTaken || !elements.isEmpty
+            add(&elements)
+            return isAwaited || elements.isEmpty ? .queued : .turn
         }
     }
 

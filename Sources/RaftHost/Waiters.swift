@@ -1,16 +1,5 @@
 public import RaftLog
 
-/// A command, and who waits for what comes of it.
-public struct Proposal<Reply: Sendable>: Sendable {
-    public let payload: [UInt8]
-    public let done: @Sendable (ProposalResult<Reply>) -> Void
-
-    @inlinable public init(_ payload: [UInt8], _ done: @escaping @Sendable (ProposalResult<Reply>) -> Void) {
-        self.payload = payload
-        self.done = done
-    }
-}
-
 /// Why a request gets no proper answer.
 @usableFromInline
 enum Dismissal {
@@ -84,15 +73,14 @@ struct WaiterTable {
     }
 
     /// What clients have brought together, as inputs of the driver.
-    mutating func add(_ commands: [[UInt8]], of together: any AnyProposals, reads: [ClientRead]) -> [ReplicaInput] {
-        var inputs: [ReplicaInput] = []
-        inputs.reserveCapacity(commands.count + 1)
+    mutating func add(
+        _ commands: [[UInt8]], of together: any AnyProposals, reads: [ClientRead], to inputs: inout [ReplicaInput]
+    ) {
         for (place, command) in commands.enumerated() {
             inputs.append(
                 .propose(command, token: add(.proposal(together, place: place, isEarly: true)), isUrgent: false))
         }
         if !reads.isEmpty { inputs.append(.read(token: add(.reads(reads)), isUrgent: false)) }
-        return inputs
     }
 
     mutating func take(_ token: UInt64) -> Waiter? {

@@ -102,6 +102,9 @@ public struct ApplyContext {
         storage.put(family, key: key, value: value)
     }
 
+    /// Shows the value that was put last, where it lies.
+    package func withLastValue(_ body: (UnsafeRawBufferPointer) -> Bool) -> Bool { storage.batch.withLastValue(body) }
+
     public mutating func delete(_ family: FamilyID, _ key: [UInt8]) { storage.delete(family, key) }
 
     /// - Parameter contents: with `.keys` there are no values.

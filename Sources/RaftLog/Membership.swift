@@ -165,10 +165,7 @@ public struct Membership: Sendable, Equatable {
 
 extension Incarnation {
     init(from reader: inout ByteReader) throws(CodingError) {
-        var bytes: [UInt8] = []
-        for _ in 0..<16 { bytes.append(try reader.byte()) }
-        guard let value = Incarnation(bytes: bytes) else { throw CodingError("incarnation") }
-        self = value
+        self.init(high: try reader.fixed64().byteSwapped, low: try reader.fixed64().byteSwapped)
     }
 }
 

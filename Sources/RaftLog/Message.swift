@@ -50,6 +50,11 @@ public struct Message: Sendable, Equatable {
 
     public var encoded: [UInt8] {
         var writer = ByteWriter(reserving: approximateBytes)
+        encode(to: &writer)
+        return writer.bytes
+    }
+
+    public func encode(to writer: inout ByteWriter) {
         writer.byte(clock > 0 ? 2 : 1)
         writer.varint(from.rawValue)
         writer.varint(to.rawValue)
@@ -93,7 +98,6 @@ public struct Message: Sendable, Equatable {
         case .timeoutNow:
             writer.byte(8)
         }
-        return writer.bytes
     }
 
     public init(encoded: [UInt8]) throws(CodingError) {

@@ -110,6 +110,7 @@ extension RaftCore {
         resignation = nil
         progress = [:]
         for peer in peers { progress[peer] = Progress(next: log.last.index + 1) }
+        listFollowers()
         for peer in progress.keys {
             progress[peer]?.isActive = true
             progress[peer]?.heardAt = votes[peer] == true ? now : 0

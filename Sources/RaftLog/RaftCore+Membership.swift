@@ -56,6 +56,7 @@ extension RaftCore {
             follower.isActive = true
             progress[peer] = follower
         }
+        listFollowers()
         if let target = transferTarget, progress[target] == nil { transferTarget = nil }
         // A smaller quorum may commit more.
         advanceLeaderCommit()
@@ -69,6 +70,7 @@ extension RaftCore {
         output.failedReads += reads.map(\.token)
         reads = []
         for peer in progress.keys where membership[peer] == nil { progress[peer] = nil }
+        listFollowers()
         readRound += 1
         departure = (round: readRound, deadline: now + 10 * configuration.electionTimeout)
         sendHeartbeats()

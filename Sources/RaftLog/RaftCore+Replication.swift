@@ -225,7 +225,7 @@ extension RaftCore {
 
     mutating func sendHeartbeats() {
         heartbeatDeadline = now + configuration.heartbeatInterval
-        for peer in progress.keys.sorted() {
+        for peer in followers {
             guard var follower = progress[peer] else { continue }
             send(.heartbeat(commit: commitKnown(to: follower), round: readRound), to: peer)
             follower.announcedCommit = max(follower.announcedCommit, commitKnown(to: follower))
@@ -251,7 +251,7 @@ extension RaftCore {
         guard role == .leader else { return }
         startReadRound()
         releaseEntries()
-        for peer in progress.keys.sorted() {
+        for peer in followers {
             while sendAppend(to: peer) {}
         }
         // Nobody campaigns while a committed change of members isn't applied, and once it is applied here nobody
@@ -309,7 +309,7 @@ extension RaftCore {
     /// the next tick, a heartbeat does, once per commit index that they could apply. (At once would double the
     /// messages of a lone writer, and nobody waits for followers to apply.)
     mutating func announceCommits() {
-        for peer in progress.keys.sorted() {
+        for peer in followers {
             guard let follower = progress[peer], follower.state == .replicate, follower.announcedCommit < commit,
                 follower.match >= commit
             else { continue }

@@ -41,7 +41,7 @@ extension RaftCore {
         let asksAll = configuration.isThrifty ? thrift.owesRound && isOpen : isNew
         guard isNew || asksAll else { return }
         if asksAll { (thrift.releasedRound, thrift.owesRound) = (readRound, false) }
-        for peer in progress.keys.sorted() where membership.isVoter(peer) {
+        for peer in followers where membership.isVoter(peer) {
             guard let follower = progress[peer], follower.confirmedRound < readRound || isNew,
                 asksAll || isNeeded(peer, by: { ($0.confirmedRound, $0.roundOrder) })
             else { continue }

@@ -96,6 +96,8 @@ public struct RaftCore: Sendable {
 
     // Leadership.
     package var progress: [ReplicaID: Progress] = [:]
+    /// Its keys in order, so that messages leave in the same order in every run. Whoever adds one or takes it calls `listFollowers`.
+    private(set) var followers: [ReplicaID] = []
     /// Where this leader's term begins; reads and membership changes wait until it is committed.
     var openingIndex: LogIndex = 0
     /// This leader was removed, and waits until the others know: for the answers to this round.
@@ -212,6 +214,8 @@ public struct RaftCore: Sendable {
         guard let own = membership[id], own.standing == .voter else { return false }
         return incarnation.map { $0 == own.incarnation } ?? true
     }
+
+    mutating func listFollowers() { followers = progress.keys.sorted() }
 
     var peers: [ReplicaID] { membership.members.map(\.id).filter { $0 != id } }
 
@@ -348,6 +352,7 @@ public struct RaftCore: Sendable {
             output.leadershipLost = true
             reads = []
             progress = [:]
+            listFollowers()
             transferTarget = nil
             departure = nil
         }

@@ -85,6 +85,8 @@ public struct ReplicaDriver: Sendable {
     /// until the snapshot is flipped in.
     private var visible: LogIndex
     private var waitingReads: [(index: LogIndex, token: UInt64)] = []
+    /// Empty, for the next `readyReads`.
+    private var roomForReads: [UInt64] = []
     private var install: SnapshotInstall?
     /// Promises of entries of which a part is in no write request yet, and how often the log had been cut then.
     private var heldBack: [Message] = []
@@ -352,7 +354,8 @@ public struct ReplicaDriver: Sendable {
         core.flush()
         var effects = Effects()
         var output = core.takeOutput()
-        effects.messages = output.messages
+        swap(&effects.messages, &output.messages)
+        swap(&effects.readyReads, &roomForReads)
         if output.leadershipLost {
             effects.unknownProposals += proposals.values.map(\.token).sorted()
             proposals = [:]
@@ -363,7 +366,7 @@ public struct ReplicaDriver: Sendable {
         discardedFamilies = []
 
         // What was to be written then, and has been taken back, is promised no more. (The leader asks again.)
-        if heldBackCuts == core.truncations { output.held = heldBack + output.held }
+        if heldBackCuts == core.truncations { output.held.insert(contentsOf: heldBack, at: 0) }
         heldBack = []
         if let write = nextWrite(held: &output.held, now: now, &effects) { effects.write = write }
         if core.hasUnsaved, configuration.core.plant != .promisesUnwritten {
@@ -381,12 +384,22 @@ public struct ReplicaDriver: Sendable {
             }
         }
         effects.messages += released
-        released = []
+        released.recycle()
 
         effects.failedReads = output.failedReads
         collectReads(output, &effects)
         stamp(&effects.messages)
+        output.confirmedReads.recycle()
+        swap(&core.output.confirmedReads, &output.confirmedReads)
         return effects
+    }
+
+    /// Takes effects back that were carried out, and fills their arrays again. Nobody has to call it.
+    public mutating func recycle(_ effects: consuming Effects) {
+        effects.messages.recycle()
+        if core.output.messages.isEmpty { swap(&core.output.messages, &effects.messages) }
+        effects.readyReads.recycle()
+        swap(&roomForReads, &effects.readyReads)
     }
 
     private mutating func nextWrite(
@@ -512,12 +525,9 @@ public struct ReplicaDriver: Sendable {
     private mutating func collectReads(_ output: RaftCore.Output, _ effects: inout Effects) {
         for read in output.confirmedReads { waitingReads.append((index: read.index, token: read.token)) }
         guard !waitingReads.isEmpty else { return }
-        var still: [(index: LogIndex, token: UInt64)] = []
-        for read in waitingReads {
-            let isThere = read.index <= visible || configuration.core.plant == .readsBeforeApplying
-            if isThere { effects.readyReads.append(read.token) } else { still.append(read) }
-        }
-        waitingReads = still
+        let reached = configuration.core.plant == .readsBeforeApplying ? .max : visible
+        for read in waitingReads where read.index <= reached { effects.readyReads.append(read.token) }
+        waitingReads.removeAll { $0.index <= reached }
         // What can't be applied can't be read, and nobody should wait for it. Nor for a disk, if another one leads, or if there is
         // no room on it.
         if core.isBlocked || output.leadershipLost

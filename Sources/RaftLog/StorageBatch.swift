@@ -49,6 +49,14 @@ public struct StorageBatch {
             operations: requests.reduce(rows) { $0 + $1.entries.count }, bytes: requests.reduce(64) { $0 + $1.bytes })
     }
 
+    /// Makes it as new, over the same view, with the room that it has.
+    public mutating func recycle() {
+        batch.recycle()
+        if isKnownUniquelyReferenced(&overlay) { overlay?.recycle() } else { overlay = nil }
+        (fresh, unmapped) = ([], [])
+        (tookFamilies, mustSync, mustLog) = (false, false, false)
+    }
+
     var isFull: Bool { writeOut != nil && batch.byteCount > Self.bytesMax }
 
     /// What there is so far holds by itself: it is written, and the rest begins on top of it.

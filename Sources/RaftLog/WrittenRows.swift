@@ -1,3 +1,4 @@
+internal import Bytes
 internal import Engines
 
 /// Which operations of a batch have written which rows, for whoever reads them back. Most batches never do, so operations are only
@@ -20,6 +21,11 @@ final class WrittenRows {
         let copy = WrittenRows()
         (copy.listed, copy.families) = (listed, families)
         return copy
+    }
+
+    func recycle() {
+        listed.recycle()
+        families = [:]
     }
 
     func reserve(_ count: Int) { listed.reserveCapacity(count) }

@@ -103,7 +103,7 @@ extension GroupMachine {
             if length > Limits.valueBytesMax {
                 return .failure(.invalid(KeyspaceError.valueTooLarge(bytes: length).description))
             }
-            let record = ShardRows.record(before + value, end: end, version: version)
+            let record = KeyRecord(value: before + value, end: end, version: version)
             try store(key, record, over: stored, of: shard, in: family, at: index, &context)
             return .success(.appended(length: length))
         case .delete:
@@ -115,7 +115,7 @@ extension GroupMachine {
                 return .success(.compared(succeeded: false))
             }
             if value != nil || stored != nil {
-                let record = value.map { ShardRows.record($0, version: version) }
+                let record = value.map { KeyRecord(value: $0, version: version) }
                 try store(key, record, over: stored, of: shard, in: family, at: index, &context)
             }
             return .success(.compared(succeeded: true))
@@ -126,13 +126,26 @@ extension GroupMachine {
     ///
     /// - Parameter stored: the key's row, if it has one; it needn't be known where nothing ends.
     private mutating func store(
-        _ key: [UInt8], _ record: [UInt8]?, over stored: [UInt8]?, of shard: ShardID, in family: FamilyID,
+        _ key: [UInt8], _ record: KeyRecord?, over stored: [UInt8]?, of shard: ShardID, in family: FamilyID,
         at index: LogIndex, _ context: inout ApplyContext
     ) throws(EngineError) {
         try setEnd(
-            of: key, record.flatMap(ShardRows.end(ofRecord:)), after: stored.flatMap(ShardRows.end(ofRecord:)),
+            of: key, record?.end, after: stored.flatMap(ShardRows.end(ofRecord:)),
             of: shard, in: family, at: index, &context)
-        try setRow(shard, family, ShardRows.userKey(key), record, at: index, in: &context)
+        try setKey(key, record, of: shard, in: family, at: index, &context)
+    }
+
+    private mutating func setKey(
+        _ key: [UInt8], _ record: KeyRecord?, of shard: ShardID, in family: FamilyID, at index: LogIndex,
+        _ context: inout ApplyContext
+    ) throws(EngineError) {
+        guard let record else { return try setRow(shard, family, ShardRows.userKey(key), nil, at: index, in: &context) }
+        try putRow(
+            shard, family, ShardRows.user, key: { $0.bytes += key },
+            value: {
+                ShardRows.appendHead(end: record.end, version: record.version, to: &$0.bytes)
+                $0.bytes += record.value
+            }, at: index, in: &context)
     }
 
     private mutating func setEnd(
@@ -161,19 +174,11 @@ extension GroupMachine {
         }
     }
 
-    /// Made once: every replica would make it for every `SET`.
-    private static let replaced = [KeyAnswer.done(true)]
-
     /// Takes the steps of a transaction that has no flaw.
     mutating func take(
         _ transaction: KvTransaction, at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
         let (shard, family, index, now) = (place.shard, place.family, place.index, place.now)
-        // As with `KeyOperation.put`: most writes of Redis' clients are such, and needn't look what they replace.
-        if let (key, value) = transaction.replacement, try !mayEnd(shard, family, in: context) {
-            return try put(key, value, at: place, &context)
-                .map { _ in .transacted(KvOutcome(Self.replaced, time: now)) }
-        }
         var transaction = transaction
         if plant == .ignoresGuards { transaction.guards = [] }
         var run = TransactionRun(now: now, version: place.version)
@@ -188,7 +193,7 @@ extension GroupMachine {
                 guard let key = run.keys[name], key.isChanged, key.isStored || key.record != nil else { continue }
                 try setEnd(
                     of: name, key.record?.end, after: key.storedEnd, of: shard, in: family, at: index, &context)
-                try setRow(shard, family, ShardRows.userKey(name), key.record?.row, at: index, in: &context)
+                try setKey(name, key.record, of: shard, in: family, at: index, &context)
             }
         }
         return .success(.transacted(KvOutcome(run.answers, time: now, isCarriedOut: isCarriedOut)))
@@ -265,15 +270,5 @@ extension GroupMachine {
             }
             try setRow(shard, family, key, nil, at: index, in: &context)
         }
-    }
-}
-
-extension KvTransaction {
-    /// Of one that gives a single key a value without an end, whatever it had.
-    fileprivate var replacement: (key: [UInt8], value: [UInt8])? {
-        guard steps.count == 1, guards.isEmpty, case .set(let value, .always, .endless) = steps[0].action,
-            value.count <= Limits.valueBytesMax
-        else { return nil }
-        return (steps[0].key, value)
     }
 }

@@ -63,21 +63,26 @@ extension GroupMachine {
         }
     }
 
-    /// Notes that a row is about to change.
-    mutating func noteChange(
-        of shard: ShardID, _ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, at index: LogIndex,
-        in context: inout ApplyContext
-    ) throws(EngineError) {
-        guard var tracking = shards[shard]?.tracking else { return }
-        let before = try context.get(family, key)
-        guard before != value else { return }
-        if value == nil, plant == .notesNoDeletes { return }
-        if key.first == ShardRows.session, plant == .notesNoSessions { return }
-        if let before { tracking.hashes.count(key, before, isThere: false) }
+    /// Counts what a row's change makes of the fingerprints of a shard that is being copied. False: there is nothing to note.
+    mutating func countChange(
+        of shard: ShardID, _ key: [UInt8], from before: [UInt8]?, to value: UnsafeRawBufferPointer?
+    ) -> Bool {
+        guard var tracking = shards[shard]?.tracking, before != nil || value != nil else { return false }
+        if let before, let value, before.elementsEqual(value) { return false }
+        if value == nil, plant == .notesNoDeletes { return false }
+        if key.first == ShardRows.session, plant == .notesNoSessions { return false }
+        before?.withUnsafeBytes { tracking.hashes.count(key, $0, isThere: false) }
         if let value { tracking.hashes.count(key, value, isThere: true) }
         // What batches make of the rows of sessions is not the same on all replicas.
         if key.first == ShardRows.user { tracking.bytes += UInt64(key.count + (value?.count ?? 0)) }
         setTracking(shard, tracking)
+        return true
+    }
+
+    /// Notes which entry has changed a row last.
+    mutating func noteChange(
+        of shard: ShardID, _ key: [UInt8], at index: LogIndex, in context: inout ApplyContext
+    ) throws(EngineError) {
         let notes: FamilyID
         if let mapped = context.families[ChangeRows.family(shard)] {
             notes = mapped

@@ -21,6 +21,8 @@ public import RaftLog
 public struct GroupMachine: StateMachine {
     static let shardCountKey = Array("count".utf8)
     static let timeFloorKey = Array("time".utf8)
+    /// Made once: every replica would make it for every `SET`.
+    private static let replaced = [KeyAnswer.done(true)]
 
     /// Fixed when the cluster was founded; `nil` until the group hears of its first shard.
     public private(set) var shardCount: Int?
@@ -119,7 +121,9 @@ public struct GroupMachine: StateMachine {
                 let (key, value) = (Borrowed(rebasing: command[put.key]), Borrowed(rebasing: command[put.value]))
                 return try write(to: key, put.stamp, at: entry.index, in: &context) {
                     (machine, place, context) throws(EngineError) in
-                    try machine.put(key, value, at: place, &context).map { .key($0) }
+                    try machine.put(key, value, at: place, &context).map {
+                        put.isTransaction ? .transacted(KvOutcome(Self.replaced, time: place.now)) : .key($0)
+                    }
                 }
             }
         }
@@ -233,30 +237,36 @@ public struct GroupMachine: StateMachine {
         _ shard: ShardID, _ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, at index: LogIndex,
         in context: inout ApplyContext
     ) throws(EngineError) {
+        if let value, let kind = key.first {
+            return try putRow(
+                shard, family, kind, key: { $0.bytes += key.dropFirst() }, value: { $0.bytes += value }, at: index,
+                in: &context)
+        }
         requireWritable(key.first, of: shard, at: index)
-        if tracked.contains(shard) { try noteChange(of: shard, family, key, value, at: index, in: &context) }
-        if let value { context.put(family, key, value) } else { context.delete(family, key) }
+        if tracked.contains(shard), countChange(of: shard, key, from: try context.get(family, key), to: nil) {
+            try noteChange(of: shard, key, at: index, in: &context)
+        }
+        context.delete(family, key)
     }
 
-    /// `setRow` for the rows of which there are most: they are made in the batch, unless they are to be noted.
+    /// `setRow` for a row that is made in the batch.
     ///
     /// - Parameter key: what follows the row's kind.
     mutating func putRow(
         _ shard: ShardID, _ family: FamilyID, _ kind: UInt8, key: ByteWriter.Appending, value: ByteWriter.Appending,
         at index: LogIndex, in context: inout ApplyContext
     ) throws(EngineError) {
-        guard !tracked.contains(shard) else {
-            return try setRow(
-                shard, family, ShardRows.key(kind, ByteWriter.bytes(key)), ByteWriter.bytes(value), at: index,
-                in: &context)
-        }
         requireWritable(kind, of: shard, at: index)
+        let noted = tracked.contains(shard) ? ShardRows.key(kind, ByteWriter.bytes(key)) : nil
+        let before = if let noted { try context.get(family, noted) } else { [UInt8]?.none }
         context.put(
             family,
             key: {
                 $0.byte(kind)
                 key(&$0)
             }, value: value)
+        guard let noted, context.withLastValue({ countChange(of: shard, noted, from: before, to: $0) }) else { return }
+        try noteChange(of: shard, noted, at: index, in: &context)
     }
 
     /// Rows of sessions may follow a freeze in its batch.

@@ -22,7 +22,6 @@ public struct KeyRecord: Sendable, Equatable {
             version: row.withUnsafeBytes { ShardRows.version(ofRecord: $0) })
     }
 
-    var row: [UInt8] { ShardRows.record(value, end: end, version: version) }
     var answer: KeyAnswer { .value(value, end: end, version: version) }
 }
 

@@ -29,6 +29,21 @@ extension KvTransaction {
         }
         self.init(steps, isAllOrNothing: isAllOrNothing, guards: guards)
     }
+
+    /// Of one that gives a single key a value without an end, whatever it had, and keeps to the limits: where the two lie.
+    static func replacement(
+        from reader: inout ByteReader
+    ) throws(CodingError) -> (key: Range<Int>, value: Range<Int>)? {
+        _ = try reader.flag()
+        guard try reader.count() == 0, try reader.count() == 1 else { return nil }
+        let key = try reader.blobPlace()
+        guard try reader.byte() == 1 else { return nil }
+        let value = try reader.blobPlace()
+        guard case .always = try KeyCondition(from: &reader), case .endless = try KeyLifetime(from: &reader),
+            key.count <= Limits.keyBytesMax, value.count <= Limits.valueBytesMax
+        else { return nil }
+        return (key, value)
+    }
 }
 
 /// What a transaction has answered, as its session's row keeps it.

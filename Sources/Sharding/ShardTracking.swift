@@ -74,14 +74,16 @@ extension ShardRecord {
 extension ShardHashes {
     /// One row more, or less.
     mutating func count(_ key: [UInt8], _ value: [UInt8], isThere: Bool) {
+        value.withUnsafeBytes { count(key, $0, isThere: isThere) }
+    }
+
+    mutating func count(_ key: [UInt8], _ value: UnsafeRawBufferPointer, isThere: Bool) {
         key.withUnsafeBytes { key in
-            value.withUnsafeBytes { value in
-                switch (key.first == ShardRows.user, isThere) {
-                case (true, true): user.add(key: key, value: value)
-                case (true, false): user.remove(key: key, value: value)
-                case (false, true): session.add(key: key, value: value)
-                case (false, false): session.remove(key: key, value: value)
-                }
+            switch (key.first == ShardRows.user, isThere) {
+            case (true, true): user.add(key: key, value: value)
+            case (true, false): user.remove(key: key, value: value)
+            case (false, true): session.add(key: key, value: value)
+            case (false, false): session.remove(key: key, value: value)
             }
         }
     }

@@ -40,6 +40,15 @@ public final class Outbox<Element: Sendable>: Sendable {
         }
     }
 
+    /// The same, in exchange for an empty array, whose room the next ones get.
+    @inlinable public func drain(into empty: inout [Element]) {
+        state.withLock { state in
+            guard !state.elements.isEmpty else { return }
+            swap(&state.elements, &empty)
+            state.bytes = 0
+        }
+    }
+
     /// Forgets what has queued.
     public func removeAll() { _ = drainNow() }
 

@@ -93,8 +93,8 @@ def ours(counts, kind):
     return sorted(((count, symbol) for (of, symbol), count in counts.items() if of == kind and module(symbol) in OURS), reverse=True)
 
 
-# Of a lone caller, who has each frame, round and batch to himself: 95 and 53 were counted.
-ALLOCATIONS = {"put": 110, "get": 65}
+# Of a lone caller, who has each frame, round and batch to himself: 33 and 16 were counted.
+ALLOCATIONS = {"put": 42, "get": 22}
 # In so long a time ticks and heartbeats stay within that.
 SECONDS_MAX = 4
 

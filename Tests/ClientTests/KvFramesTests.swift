@@ -248,23 +248,33 @@ import Wire
 
     @Test func raftFramesAreCodedAsTheGeneratedCodeDoes() throws {
         var random = Random(state: 4)
+        // That of the frame before, which leaves no trace.
+        var heard = RaftFrame.Sender()
         for _ in 0..<100 {
             let envelopes = (0..<Int.random(in: 0..<5, using: &random)).map { _ in
                 RaftFrame.Envelope(
-                    gid: GroupID(random.number()), message: random.bytes(), isPiece: .random(using: &random),
+                    gid: GroupID(random.number()), isPiece: .random(using: &random),
                     isLastPiece: .random(using: &random))
             }
-            let sent = RaftFrame(
-                clusterID: random.bytes(16), envelopes: envelopes, fromAddress: "host:\(random.number(9))")
+            let messages = envelopes.map { _ in random.bytes() }
+            let sender = RaftFrame.Sender(
+                clusterID: random.bytes(16), address: Bool.random(using: &random) ? "" : "host:\(random.number(9))")
             var frame = ByteWriter()
-            sent.append(to: &frame)
+            for (envelope, message) in zip(envelopes, messages) {
+                envelope.append(to: &frame, expecting: .random(in: 0..<20_000, using: &random)) { $0.bytes += message }
+            }
+            sender.append(to: &frame)
             let wire = try Flotilla_V1_RaftFrame(serializedBytes: frame.bytes)
-            #expect(wire.clusterID.array == sent.clusterID)
-            #expect(wire.fromAddress == sent.fromAddress)
-            #expect(wire.envelopes.map(\.message.array) == envelopes.map(\.message))
+            #expect(wire.clusterID.array == sender.clusterID)
+            #expect(wire.fromAddress == sender.address)
+            #expect(wire.envelopes.map(\.message.array) == messages)
             let generated: [UInt8] = try wire.serializedBytes()
             for bytes in [frame.bytes, generated] {
-                #expect(try bytes.withUnsafeBytes { (bytes) throws(CodingError) in try RaftFrame(bytes) } == sent)
+                var found: [(envelope: RaftFrame.Envelope, message: [UInt8])] = []
+                try bytes.withUnsafeBytes { try RaftFrame.read($0, sender: &heard) { found.append(($0, Array($1))) } }
+                #expect(heard == sender)
+                #expect(found.map(\.envelope) == envelopes)
+                #expect(found.map(\.message) == messages)
             }
         }
     }

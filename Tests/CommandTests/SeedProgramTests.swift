@@ -92,7 +92,8 @@ import Verbs
         for (program, words): (SeedProgram, [String]) in [
             (SeedProgram.controllerServer, node), (.groupServer, node + ["-gid", "100"]), (.dashboardServer, []),
         ] {
-            _ = try Flotilla.parseAsRoot(try #require(try program.translate(words)))
+            let translated: [String] = try #require(try program.translate(words))
+            _ = try Flotilla.parseAsRoot(translated)
         }
     }
 }

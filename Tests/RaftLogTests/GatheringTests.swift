@@ -48,3 +48,11 @@ import Testing
         #expect(gathering.take(done: nil, begun: 1, now: 101) == [2])
     }
 }
+
+extension Gathering {
+    fileprivate mutating func take(done: UInt64?, begun: UInt64, now: UInt64) -> [Request] {
+        var taken: [Request] = []
+        take(done: done, begun: begun, now: now, into: &taken)
+        return taken
+    }
+}

@@ -51,7 +51,7 @@ import Wire
         for index in 2..<200 { packer.add(append(5_000, at: LogIndex(index))) }
         packer.add(append(1 << 20, at: 200))
         while let frame = packer.nextFrame() {
-            #expect(frame.reduce(0) { $0 + $1.message.count } <= EnvelopePacker.frameBytesMax)
+            #expect(frame.count <= EnvelopePacker.frameBytesMax + 32)
         }
     }
 
@@ -64,7 +64,23 @@ import Wire
 
     @Test func garbageIsRefusedNotTrusted() {
         var unpacker = EnvelopeUnpacker()
-        let envelope = RaftFrame.Envelope(gid: 100, message: [1, 2, 3])
-        #expect(throws: CodingError.self) { try unpacker.unpack([envelope], gid: 100) }
+        var frame = ByteWriter()
+        RaftFrame.Envelope(gid: 100).append(to: &frame, expecting: 3) { $0.bytes += [1, 2, 3] }
+        #expect(throws: CodingError.self) { try unpacker.unpack(frame.bytes, gid: 100) }
+    }
+}
+
+extension EnvelopePacker {
+    fileprivate mutating func nextFrame() -> [UInt8]? {
+        var frame = ByteWriter()
+        return fill(&frame) ? frame.bytes : nil
+    }
+}
+
+extension EnvelopeUnpacker {
+    fileprivate mutating func unpack(_ frame: [UInt8], gid: GroupID) throws -> [Message] {
+        var messages: [Message] = []
+        try frame.withUnsafeBytes { try unpack($0, gid: gid, to: &messages) }
+        return messages
     }
 }

@@ -103,6 +103,28 @@ private struct Echo: KvHandler {
         }
     }
 
+    /// Calls that come together are served as one frame, in which they have other numbers.
+    @Test(.timeLimit(.minutes(20)))
+    func eachCallGetsItsOwnAnswerWhateverItsNumber() async throws {
+        let memory = MemoryBudget()
+        try await serving(memory: memory) { kv in
+            try await withThrowingDiscardingTaskGroup { group in
+                for number in 0..<400 {
+                    group.addTask {
+                        var request = Flotilla_V1_Request()
+                        request.id = [0, 7, .max][number % 3]
+                        // Long ones go alone.
+                        let key = Array("\(number)".utf8) + repeatElement(0, count: number % 50 == 0 ? 20_000 : 0)
+                        request.get.key = .init(key)
+                        let response = KvResponse(try await kv.call(request, options: .flotilla()))
+                        #expect(response == KvResponse(id: request.id, .value(key)))
+                    }
+                }
+            }
+            #expect(try await allGivenBack(memory))
+        }
+    }
+
     private struct Refusal: KvHandler {
         static let error = KvError(.wrongGroup, "100 % of »them« have\nmoved", leader: "b:2", config: 7)
 

@@ -20,18 +20,18 @@ import Testing
             let command = source.groupCommand()
             return source.pick([command.encoded, command.proposal])
         }
-        var puts = 0
+        var counts = (puts: 0, transactions: 0)
         for (_, bytes) in payloads {
-            guard case .write(let key, .put(let value), let stamp)? = try? GroupCommand(encoded: bytes) else {
+            guard let (key, value, stamp, isTransaction) = (try? GroupCommand(encoded: bytes))?.put else {
                 #expect(PlainPut(encoded: bytes) == nil, "\(bytes.prefix(64))")
                 continue
             }
             let put = try #require(PlainPut(encoded: bytes))
             #expect(Array(bytes[put.key]) == key && Array(bytes[put.value]) == value)
-            #expect(put.stamp == stamp.map(PlainStamp.init))
-            puts += 1
+            #expect(put.stamp == stamp.map(PlainStamp.init) && put.isTransaction == isTransaction)
+            if isTransaction { counts.transactions += 1 } else { counts.puts += 1 }
         }
-        #expect(puts > 20)
+        #expect(counts.puts > 20 && counts.transactions > 10)
     }
 
     @Test(arguments: [1, 2, 3, 4] as [UInt64]) func everyEngineMakesTheSameOfAnyControllerCommand(seed: UInt64) throws {
@@ -366,6 +366,7 @@ private struct CommandSource {
     /// On one key, mostly: others are of another slot.
     private mutating func transaction() -> KvTransaction {
         let own = key()
+        if chance(15) { return KvTransaction([KeyStep(own, .set(value: value()))], isAllOrNothing: chance(30)) }
         let steps = (0..<pick([0, 1, 2, 5])).map { _ in KeyStep(chance(90) ? own : key(), action()) }
         let guards =
             chance(20)
@@ -408,5 +409,17 @@ private struct CommandSource {
                 })
         default: return chance(50) ? .release(id: bytes(16)) : .passTime
         }
+    }
+}
+
+extension GroupCommand {
+    fileprivate var put: (key: [UInt8], value: [UInt8], stamp: SessionStamp?, isTransaction: Bool)? {
+        if case .write(let key, .put(let value), let stamp) = self { return (key, value, stamp, false) }
+        guard case .transact(let transaction, let stamp) = self, transaction.guards.isEmpty,
+            transaction.steps.count == 1, let step = transaction.steps.first,
+            case .set(let value, .always, .endless) = step.action,
+            step.key.count <= Limits.keyBytesMax, value.count <= Limits.valueBytesMax
+        else { return nil }
+        return (step.key, value, stamp, true)
     }
 }

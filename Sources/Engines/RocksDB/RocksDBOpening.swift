@@ -1,4 +1,5 @@
 #if RocksDB
+    internal import Bytes
     internal import CRocksDB
     internal import Glibc
 
@@ -127,7 +128,10 @@
         static let bytes = 12
 
         static func encode(_ synced: UInt64) -> [UInt8] {
-            magic + withUnsafeBytes(of: synced.littleEndian) { Array($0) }
+            var mark = ByteWriter(reserving: bytes)
+            mark.bytes += magic
+            mark.fixed64(synced)
+            return mark.bytes
         }
 
         static func decode(_ bytes: ArraySlice<UInt8>) -> UInt64? {

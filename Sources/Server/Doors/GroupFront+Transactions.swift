@@ -9,20 +9,27 @@ internal import Sharding
 extension GroupFront {
     /// What is asked of the log at once: one round of the group for all of it.
     struct Submission {
-        fileprivate(set) var proposals: [Proposal<GroupReply>] = []
+        fileprivate var commands: [[UInt8]] = []
+        /// One for each of them.
+        fileprivate var finishes: [Finish] = []
         var reads: [ClientRead] = []
         /// When it came, of `HostClock.nanoseconds`.
         let start = HostClock.nanoseconds()
         /// Told true before several reads are answered one behind the other, and false after them.
         var isReading: (@Sendable (Bool) -> Void)?
+
+        fileprivate mutating func add(_ command: [UInt8], _ finish: Finish) {
+            commands.append(command)
+            finishes.append(finish)
+        }
     }
 
     func submit(_ submission: inout Submission) {
-        defer { (submission.proposals, submission.reads) = ([], []) }
-        guard !submission.proposals.isEmpty || !submission.reads.isEmpty else { return }
+        defer { (submission.commands, submission.finishes, submission.reads) = ([], [], []) }
+        guard !submission.commands.isEmpty || !submission.reads.isEmpty else { return }
         guard let host = node.host else {
             // It has stopped since.
-            for proposal in submission.proposals { proposal.done(.busy) }
+            for finish in submission.finishes { answer(.busy, finish) }
             for read in submission.reads { read.refuse() }
             return
         }
@@ -36,7 +43,9 @@ extension GroupFront {
             submission.reads.insert(saying(true), at: 0)
             submission.reads.append(saying(false))
         }
-        host.submit(proposals: submission.proposals, reads: submission.reads)
+        host.submit(submission.commands, reads: submission.reads) { [finishes = submission.finishes] in
+            self.answer($1, finishes[$0])
+        }
     }
 
     /// - Parameters:
@@ -90,17 +99,16 @@ extension GroupFront {
                             + "\(Limits.requestBytesMax) are taken")))
             return true
         }
-        let answer = { @Sendable (result: ProposalResult<GroupReply>) in self.answer(result, finish) }
         // Looked at once: writers that begin to be slowed in this moment are so from the next write on.
         let maySlow = source.maySlow
         guard transaction.readsValues || maySlow else {
-            submission.proposals.append(Proposal(command, answer))
+            submission.add(command, finish)
             return true
         }
         /// False: it waits until others have their answers.
         let propose = { @Sendable [longAnswers] () -> Bool in
             guard transaction.readsValues else {
-                host.propose(command, answer)
+                host.propose(command) { self.answer($0, finish) }
                 return true
             }
             let place = longAnswers.enter(command.count) {
@@ -128,12 +136,12 @@ extension GroupFront {
             guard isAdmitted else { return false }
         }
         if transaction.readsValues { return propose() }
-        submission.proposals.append(Proposal(command, answer))
+        submission.add(command, finish)
         return true
     }
 
     /// Counts an answer, and gives it. A closure would take memory of its own.
-    private struct Finish: Sendable {
+    fileprivate struct Finish: Sendable {
         let metrics: NodeMetrics
         let pending: NodeMetrics.Pending
         let done: @Sendable (Result<KvOutcome, KvError>) -> Void

@@ -73,6 +73,7 @@ final class GroupFront: KvHandler {
                     refuse(error)
                     continue
                 }
+                if reads.isEmpty { reads.reserveCapacity(requests.count) }
                 reads.append((asker, .key(key)))
             case .scan(let scan): reads.append((asker, .scan(scan)))
             case .listSessions(let question): reads.append((asker, .sessions(question)))
@@ -85,7 +86,7 @@ final class GroupFront: KvHandler {
                 }
             case .transact(let transaction, let stamp):
                 // Nobody here waits for a turn: answers may overtake each other.
-                _ = transact(transaction, stamp, isFull: { reply.isFull }, in: &transactions) { result in
+                _ = transact(transaction, stamp, isFull: { reply.isFull(for: id) }, in: &transactions) { result in
                     switch result {
                     case .success(let outcome): reply.send(KvResponse(id: id, .transacted(outcome)))
                     case .failure(let error): reply.send(KvResponse(id: id, error))
@@ -159,7 +160,7 @@ final class GroupFront: KvHandler {
     /// Looks, and once more after the log's time has passed, if that is overdue. False: it isn't in memory.
     private func read(_ question: Question, for asker: Asker, _ result: ReadResult, _ reply: any ResponseSink) -> Bool {
         let outcome =
-            reply.isFull
+            reply.isFull(for: asker.id)
             ? .said(KvResponse(id: asker.id, Self.crowded)) : look(asker.id, question, result, isLast: false)
         switch outcome {
         case .notInMemory: return false

@@ -1,17 +1,15 @@
 public import Keyspace
 
-/// Takes answers. Never blocks; any thread may call it, any number of times.
-public protocol ResponseSink: Sendable {
-    func send(_ responses: [KvResponse])
-    /// The same for one, without an array.
+/// Takes the answers to requests that came together. Never blocks; any thread may call it, any number of times.
+public protocol ResponseSink: AnyObject, Sendable {
     func send(_ response: KvResponse)
-    /// So many answers wait already that no more should be made for now: reads answer "busy" instead.
-    var isFull: Bool { get }
+    /// So many answers wait already for whoever has asked this that no more should be made for now: reads answer "busy" instead.
+    func isFull(for id: UInt64) -> Bool
 }
 
 extension ResponseSink {
-    public func send(_ response: KvResponse) { send([response]) }
-    public var isFull: Bool { false }
+    public func send(_ responses: [KvResponse]) { for response in responses { send(response) } }
+    public func isFull(for id: UInt64) -> Bool { false }
 }
 
 /// What a door hands requests to, whatever protocol brought them. Every request is answered exactly once, in any order.

@@ -89,6 +89,8 @@ private final class RaftSpeaker: StreamSpeaker {
     private struct State {
         var packer: EnvelopePacker
         var bell: StreamBell?
+        /// Between calls only its room.
+        var drained: [Message] = []
     }
 
     private let queue = Outbox<Message>(countMax: queueMax, bytesMax: queueBytesMax)
@@ -125,13 +127,15 @@ private final class RaftSpeaker: StreamSpeaker {
     func receive(_ message: UnsafeRawBufferPointer) {}
 
     func speak(into message: inout ByteWriter) -> Bool {
-        let envelopes = state.withLock { state in
+        let isFilled = state.withLock { state in
             // A long message is on its way in pieces: what has come meanwhile passes.
-            for message in queue.drainNow() ?? [] { state.packer.add(message) }
-            return state.packer.nextFrame()
+            queue.drain(into: &state.drained)
+            for message in state.drained { state.packer.add(message) }
+            state.drained.recycle()
+            return state.packer.fill(&message)
         }
-        guard let envelopes else { return false }
-        RaftFrame(clusterID: clusterID(), envelopes: envelopes, fromAddress: ownAddress).append(to: &message)
+        guard isFilled else { return false }
+        RaftFrame.Sender(clusterID: clusterID(), address: ownAddress).append(to: &message)
         return true
     }
 

@@ -1,78 +1,89 @@
 public import Bytes
 public import Keyspace
 
-/// Raft messages for one receiving process, coded by hand as `Flotilla_V1_RaftFrame`.
-public struct RaftFrame: Sendable, Equatable {
-    /// A message of one group, or a piece of a long one.
+/// Raft messages for one receiving process, coded by hand as `Flotilla_V1_RaftFrame`: a sender and any number of envelopes. Messages
+/// are written where they are to lie, and shown where they lie.
+public enum RaftFrame {
+    public struct Sender: Sendable, Equatable {
+        public var clusterID: [UInt8]
+        /// Where it can be reached.
+        public var address: String
+
+        public init(clusterID: [UInt8] = [], address: String = "") {
+            self.clusterID = clusterID
+            self.address = address
+        }
+
+        public func append(to frame: inout ByteWriter) {
+            frame.field(1, clusterID)
+            frame.field(3, address)
+        }
+    }
+
+    /// Around a message of one group, in the coding of docs/formats.md ("Raft message"), or around a piece of a long one.
     public struct Envelope: Sendable, Equatable {
         public var gid: GroupID
-        /// In the coding of docs/formats.md ("Raft message").
-        public var message: [UInt8]
         public var isPiece: Bool
         public var isLastPiece: Bool
 
-        public init(gid: GroupID, message: [UInt8], isPiece: Bool = false, isLastPiece: Bool = false) {
+        public init(gid: GroupID, isPiece: Bool = false, isLastPiece: Bool = false) {
             self.gid = gid
-            self.message = message
             self.isPiece = isPiece
             self.isLastPiece = isLastPiece
         }
-    }
 
-    public var clusterID: [UInt8]
-    public var envelopes: [Envelope]
-    /// Where the sender can be reached.
-    public var fromAddress: String
-
-    public init(clusterID: [UInt8], envelopes: [Envelope], fromAddress: String) {
-        self.clusterID = clusterID
-        self.envelopes = envelopes
-        self.fromAddress = fromAddress
-    }
-
-    public func append(to frame: inout ByteWriter) {
-        frame.field(1, clusterID)
-        for envelope in envelopes {
-            frame.field(2, expecting: envelope.message.count + 8) {
-                $0.field(1, envelope.gid.rawValue)
-                $0.field(2, envelope.message)
-                $0.field(3, envelope.isPiece)
-                $0.field(4, envelope.isLastPiece)
+        /// - Parameter expected: about how many bytes `message` writes.
+        public func append(to frame: inout ByteWriter, expecting expected: Int, _ message: ByteWriter.Appending) {
+            frame.field(2, expecting: expected + 8) {
+                $0.field(1, gid.rawValue)
+                $0.field(2, expecting: expected, message)
+                $0.field(3, isPiece)
+                $0.field(4, isLastPiece)
             }
         }
-        frame.field(3, fromAddress)
     }
 
-    public init(_ bytes: UnsafeRawBufferPointer) throws(CodingError) {
-        self.init(clusterID: [], envelopes: [], fromAddress: "")
+    /// - Parameters:
+    ///   - sender: becomes this frame's. That of the frame before is nearly always the same, and then nothing is made.
+    ///   - take: is shown each message for as long as its call lasts.
+    public static func read(
+        _ bytes: UnsafeRawBufferPointer, sender: inout Sender,
+        _ take: (Envelope, _ message: UnsafeRawBufferPointer) throws(CodingError) -> Void
+    ) throws(CodingError) {
+        var (cluster, address) = (nothing, nothing)
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .bytes): clusterID = Array(try reader.blob())
-            case (2, .bytes): envelopes.append(try Envelope(try reader.blob()))
-            case (3, .bytes):
-                // `String(validating:as:)` looks types up at run time. What isn't UTF-8 is replaced here.
-                let text = try reader.blob()
-                fromAddress = String(decoding: text, as: UTF8.self)
-                guard fromAddress.utf8.elementsEqual(text) else { throw CodingError("message") }
+            case (1, .bytes): cluster = try reader.blob()
+            case (2, .bytes):
+                let (envelope, message) = try open(try reader.blob())
+                try take(envelope, message)
+            case (3, .bytes): address = try reader.blob()
             default: try reader.skip(field)
             }
         }
+        if !sender.clusterID.elementsEqual(cluster) { sender.clusterID = Array(cluster) }
+        guard !sender.address.utf8.elementsEqual(address) else { return }
+        guard let text = String(validating: address, as: UTF8.self) else { throw CodingError("message") }
+        sender.address = text
     }
-}
 
-extension RaftFrame.Envelope {
-    fileprivate init(_ bytes: UnsafeRawBufferPointer) throws(CodingError) {
-        self.init(gid: .none, message: [])
+    private static var nothing: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
+
+    private static func open(
+        _ bytes: UnsafeRawBufferPointer
+    ) throws(CodingError) -> (Envelope, message: UnsafeRawBufferPointer) {
+        var (envelope, message) = (Envelope(gid: .none), nothing)
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() {
             switch (field.number, field.type) {
-            case (1, .varint): gid = GroupID(try reader.varint())
-            case (2, .bytes): message = Array(try reader.blob())
-            case (3, .varint): isPiece = try reader.varint() != 0
-            case (4, .varint): isLastPiece = try reader.varint() != 0
+            case (1, .varint): envelope.gid = GroupID(try reader.varint())
+            case (2, .bytes): message = try reader.blob()
+            case (3, .varint): envelope.isPiece = try reader.varint() != 0
+            case (4, .varint): envelope.isLastPiece = try reader.varint() != 0
             default: try reader.skip(field)
             }
         }
+        return (envelope, message)
     }
 }

@@ -68,10 +68,12 @@ final class MessageStream: @unchecked Sendable {
     var hasGreeted: Bool { head == nil }
 
     func begin(on eventLoop: any EventLoop) {
-        let bell = StreamBell(eventLoop) { [self] in connection.wake(self) }
+        let bell = StreamBell(of: self, on: eventLoop)
         self.bell = bell
         speaker.begin(bell)
     }
+
+    func wake() { connection.wake(self) }
 
     func closed() {
         (hearing, hasEnded, reset, bell) = (.over, true, nil, nil)
@@ -88,7 +90,7 @@ final class MessageStream: @unchecked Sendable {
         if hearing == .open, case .byteBuffer(let bytes) = frame.data { reader.add(bytes) }
         if frame.endStream { return otherEnded([:]) }
         hear()
-        if usedBytes >= connection.limits.windowBytes / 2 { connection.wake(self) }
+        if usedBytes >= connection.limits.windowBytes / 2 { wake() }
     }
 
     func otherEnded(_ trailers: HPACKHeaders) {
@@ -137,7 +139,7 @@ final class MessageStream: @unchecked Sendable {
     private func abort(_ code: HTTP2ErrorCode) {
         guard bell != nil else { return }
         (hearing, hasEnded, reset) = (.over, true, code)
-        connection.wake(self)
+        wake()
     }
 
     // MARK: - Out
@@ -192,7 +194,7 @@ final class MessageStream: @unchecked Sendable {
         unsentBytes += bytes
         write(payload, context) { [self] in
             withExtendedLifetime(lease) {}
-            if unsentBytes >= Self.unsentBytesMax { connection.wake(self) }
+            if unsentBytes >= Self.unsentBytesMax { wake() }
             unsentBytes -= bytes
             untakenSeconds = 0
         }

@@ -41,18 +41,22 @@ package protocol StreamBudget: AnyObject {
 public final class StreamBell: Sendable {
     private let isRung = Atomic(false)
     private let eventLoop: any EventLoop
-    private let wake: @Sendable () -> Void
+    private let stream: MessageStream
 
-    /// - Parameter wake: has the stream look later, never at once: who rings may hold locks.
-    init(_ eventLoop: any EventLoop, _ wake: @escaping @Sendable () -> Void) {
+    /// It holds the stream, which lets go of it at its end.
+    init(of stream: MessageStream, on eventLoop: any EventLoop) {
+        self.stream = stream
         self.eventLoop = eventLoop
-        self.wake = wake
     }
 
+    /// The stream looks later, never at once: who rings may hold locks.
     public func ring() {
         guard !isRung.exchange(true, ordering: .acquiringAndReleasing) else { return }
-        if eventLoop.inEventLoop { wake() } else { eventLoop.execute(wake) }
+        if eventLoop.inEventLoop { stream.wake() } else { eventLoop.execute { [stream] in stream.wake() } }
     }
+
+    /// Has the stream's event loop do something once it has read what has come, over all its connections.
+    package func afterReading(_ job: @escaping @Sendable () -> Void) { eventLoop.execute(job) }
 
     /// Before a look: what comes during it is looked at again.
     func reset() { isRung.store(false, ordering: .sequentiallyConsistent) }

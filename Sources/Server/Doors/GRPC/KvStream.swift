@@ -30,6 +30,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
         var window: MemoryLease?
         var isHeld = false
         var bell: StreamBell?
+        /// Room for the answers that are being written.
+        var room: [KvResponse] = []
 
         var isBearable: Bool {
             isAbandoned
@@ -74,7 +76,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
-        let frame: KvFrames.Requests
+        var frame: KvFrames.Requests
         do { frame = try KvFrames.requests(in: message) } catch {
             throw RPCError(code: .invalidArgument, message: "the frame of requests can't be read: \(error)")
         }
@@ -83,11 +85,11 @@ final class KvStream: StreamSpeaker, ResponseSink {
             state.owed += frame.count
             state.serving += lease?.bytes ?? 0
         }
-        let reply: any ResponseSink =
-            lease.map { FrameReply(stream: self, lease: FrameLease(stream: self, lease: $0)) } ?? self
+        let reply: any ResponseSink = lease.map { CountedFrame(stream: self, lease: $0) } ?? self
         if !frame.unknown.isEmpty { reply.send(frame.unknown.map(KvService.unknownOperation)) }
         guard !frame.requests.isEmpty else { return }
-        handler.handle(frame.requests.map { $0.from(origin) }, reply: reply)
+        for place in frame.requests.indices { frame.requests[place].note(origin) }
+        handler.handle(frame.requests, reply: reply)
     }
 
     /// What is owed is still sent.
@@ -107,8 +109,6 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     // MARK: - Answers
 
-    func send(_ responses: [KvResponse]) { for response in responses { send(response) } }
-
     func send(_ response: KvResponse) {
         let bell = state.withLock { state -> StreamBell? in
             guard !state.isAbandoned else { return nil }
@@ -120,7 +120,9 @@ final class KvStream: StreamSpeaker, ResponseSink {
         bell?.ring()
     }
 
-    var isFull: Bool { state.withLock { $0.bytes >= KvService.outstandingBytesMax } || account.isFull }
+    func isFull(for id: UInt64) -> Bool {
+        state.withLock { $0.bytes >= KvService.outstandingBytesMax } || account.isFull
+    }
 
     private func tell(_ state: inout State) {
         let known = state.bytes / Self.step * Self.step
@@ -136,7 +138,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func speak(into message: inout ByteWriter) -> Bool {
         var (answers, bytes) = ([KvResponse](), 0)
         state.withLock { state in
-            answers.reserveCapacity(min(state.answers.count, 1_024))
+            if !state.answers.isEmpty { swap(&answers, &state.room) }
             while let next = state.answers.first, answers.isEmpty || bytes < Self.messageBytesMax {
                 bytes += next.payloadBytes
                 answers.append(next)
@@ -149,6 +151,9 @@ final class KvStream: StreamSpeaker, ResponseSink {
             state.owed -= answers.count
             state.bytes -= min(bytes, state.bytes)
             tell(&state)
+            // No more than a stream's own share of the budget covers.
+            answers.recycle(bytesMax: 8 << 10)
+            swap(&answers, &state.room)
         }
         return true
     }
@@ -170,7 +175,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     /// The bytes of one frame of requests, which are held until the last of its answers is there: whoever still owes one has
     /// this.
-    private final class FrameLease: Sendable {
+    private final class CountedFrame: ResponseSink {
         private let stream: KvStream
         private let lease: MemoryLease
 
@@ -183,31 +188,23 @@ final class KvStream: StreamSpeaker, ResponseSink {
             let bytes = lease.bytes
             stream.change { $0.serving -= bytes }
         }
-    }
 
-    private struct FrameReply: ResponseSink {
-        let stream: KvStream
-        let lease: FrameLease
-
-        func send(_ responses: [KvResponse]) { stream.send(responses) }
         func send(_ response: KvResponse) { stream.send(response) }
-        var isFull: Bool { stream.isFull }
+        func isFull(for id: UInt64) -> Bool { stream.isFull(for: id) }
     }
 }
 
 extension KvRequest {
     /// Whose session its write is of is for the door to say.
-    func from(_ origin: SessionOrigin) -> KvRequest {
-        var request = self
+    mutating func note(_ origin: SessionOrigin) {
         switch operation {
-        case .write(let key, let operation, var stamp?):
+        case .write(let key, let write, var stamp?):
             stamp.origin = origin.rawValue
-            request.operation = .write(key: key, operation, stamp)
+            operation = .write(key: key, write, stamp)
         case .transact(let transaction, var stamp?):
             stamp.origin = origin.rawValue
-            request.operation = .transact(transaction, stamp)
-        default: return self
+            operation = .transact(transaction, stamp)
+        default: break
         }
-        return request
     }
 }

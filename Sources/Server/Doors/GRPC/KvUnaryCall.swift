@@ -6,7 +6,7 @@ internal import Synchronization
 internal import Wire
 
 /// A `Call` of the Kv service: one request, which is served once its client has ended, and one answer.
-final class KvUnaryCall: StreamSpeaker, ResponseSink {
+final class KvUnaryCall: StreamSpeaker {
     /// A shorter answer is covered by the stream's own share.
     private static let countedBytesMin = 4 << 10
 
@@ -14,19 +14,21 @@ final class KvUnaryCall: StreamSpeaker, ResponseSink {
         var bell: StreamBell?
         /// `.some(nil)`: it names no operation.
         var request: KvRequest??
+        /// What its client has called it.
+        var id: UInt64 = 0
         var answer: KvResponse?
         /// Of the request, and then of the answer until the stream has it.
         var lease: MemoryLease?
         var status: CallStatus?
     }
 
-    private let handler: any KvHandler
+    private let calls: UnaryCalls
     private let account: StreamAccount
     private let origin: SessionOrigin
     private let state = Mutex(State())
 
-    init(_ handler: any KvHandler, _ account: StreamAccount, from origin: SessionOrigin) {
-        self.handler = handler
+    init(among calls: UnaryCalls, _ account: StreamAccount, from origin: SessionOrigin) {
+        self.calls = calls
         self.account = account
         self.origin = origin
     }
@@ -40,24 +42,23 @@ final class KvUnaryCall: StreamSpeaker, ResponseSink {
         }
         try state.withLock { state in
             guard case .none = state.request else { throw RPCError.notOneRequest }
-            (state.request, state.lease) = (.some(request), account.takeMessage())
+            (state.request, state.id, state.lease) = (.some(request), request?.id ?? 0, account.takeMessage())
         }
     }
 
     func heardAll(_ failure: RPCError?) {
-        guard let said = state.withLock({ $0.request.take() }), failure == nil else {
-            return change { $0.status = .failed(failure ?? .notOneRequest) }
-        }
-        guard let said else { return send([KvService.unknownOperation(0)]) }
-        handler.handle([said.from(origin)], reply: self)
+        let (said, bell, isCounted) = state.withLock { ($0.request.take(), $0.bell, $0.lease != nil) }
+        guard let said, failure == nil else { return change { $0.status = .failed(failure ?? .notOneRequest) } }
+        guard var request = said else { return answer(KvService.unknownOperation(0)) }
+        request.note(origin)
+        if let bell, !isCounted { calls.add(self, request, bell) } else { calls.serveAlone(self, request) }
     }
 
-    func send(_ responses: [KvResponse]) { if let response = responses.first { send(response) } }
-
-    func send(_ response: KvResponse) {
+    /// Whatever its id is. Never blocks; any thread may call it.
+    func answer(_ response: KvResponse) {
         if case .failed(let error) = response.result { return change { $0.status = .failed(RPCError(error)) } }
         let lease = response.payloadBytes < Self.countedBytesMin ? nil : account.charge(response.payloadBytes)
-        change { ($0.answer, $0.lease) = (response, lease) }
+        change { ($0.answer, $0.lease) = (KvResponse(id: $0.id, response.result), lease) }
     }
 
     private func change(_ body: (inout State) -> Void) {

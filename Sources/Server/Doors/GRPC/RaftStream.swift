@@ -22,27 +22,29 @@ final class RaftStream<Machine: StateMachine>: StreamSpeaker {
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
         let lease = account.takeMessage()
-        let frame: RaftFrame
-        let messages: [Message]
-        do throws(CodingError) {
-            frame = try RaftFrame(message)
-            messages = try unpack(frame, lease)
-        } catch {
+        var messages: [Message] = []
+        let sender: RaftFrame.Sender
+        do throws(CodingError) { sender = try unpack(message, lease, to: &messages) } catch {
             throw RPCError(code: .invalidArgument, message: error.description)
         }
-        guard node.isOfOwnCluster(frame.clusterID) else {
+        guard node.isOfOwnCluster(sender.clusterID) else {
             throw RPCError(code: .failedPrecondition, message: "this node belongs to another cluster")
         }
-        node.receive(messages, from: frame.fromAddress)
+        node.receive(messages, from: sender.address)
+        messages.recycle(bytesMax: 4 << 10)
+        state.withLock { swap(&$0.room, &messages) }
     }
 
-    private func unpack(_ frame: RaftFrame, _ lease: MemoryLease?) throws(CodingError) -> [Message] {
+    private func unpack(
+        _ frame: UnsafeRawBufferPointer, _ lease: MemoryLease?, to messages: inout [Message]
+    ) throws(CodingError) -> RaftFrame.Sender {
         try state.withLock { (state) throws(CodingError) in
             if let lease { state.leases.append(lease) }
-            let messages = try state.unpacker.unpack(frame.envelopes, gid: node.options.gid)
+            swap(&state.room, &messages)
+            try state.unpacker.unpack(frame, gid: node.options.gid, to: &messages)
             if !state.unpacker.isUnfinished { state.leases = [] }
             if let last = messages.last { state.sender = last.from }
-            return messages
+            return state.unpacker.sender
         }
     }
 
@@ -69,6 +71,8 @@ private struct RaftStreamState {
     var unpacker = EnvelopeUnpacker()
     /// Pieces are held until their message is whole.
     var leases: [MemoryLease] = []
+    /// For the messages of a frame.
+    var room: [Message] = []
     var status: CallStatus?
     var bell: StreamBell?
     var sender: ReplicaID?

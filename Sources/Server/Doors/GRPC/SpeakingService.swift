@@ -11,9 +11,10 @@ protocol SpeakingService {
 
 extension KvService: SpeakingService {
     var calls: [String: MakeCall] {
-        [
+        let unary = UnaryCalls(handler)
+        return [
             CallPath.session: { [handler] in StreamCall(KvStream(handler, $0, from: $1), budget: $0, greets: true) },
-            CallPath.call: { [handler] in StreamCall(KvUnaryCall(handler, $0, from: $1), budget: $0, greets: false) },
+            CallPath.call: { StreamCall(KvUnaryCall(among: unary, $0, from: $1), budget: $0, greets: false) },
         ]
     }
 }

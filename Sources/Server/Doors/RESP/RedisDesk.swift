@@ -289,7 +289,7 @@ final class RedisDesk: Sendable {
     private final class PageSink: ResponseSink {
         private let continuation: CheckedContinuation<KvResponse, Never>
         init(_ continuation: CheckedContinuation<KvResponse, Never>) { self.continuation = continuation }
-        func send(_ responses: [KvResponse]) { for response in responses { continuation.resume(returning: response) } }
+        func send(_ response: KvResponse) { continuation.resume(returning: response) }
     }
 
     /// Keys alone; `nil`: the shard has moved away meanwhile, and its keys are listed where it is.
