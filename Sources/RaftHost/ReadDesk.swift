@@ -10,11 +10,10 @@ public struct ClientRead: Sendable {
     private let place: Int
     private let answerAt: @Sendable (_ place: Int, ReadResult) -> Bool
 
+    /// One of any number that share a closure, which is told whose turn it is.
+    ///
     /// - Parameter answer: returns false, and has answered nothing, if its view has thrown `notInMemory`. Then, and only then, it is
     ///   called once more.
-    public init(_ answer: @escaping @Sendable (ReadResult) -> Bool) { self.init(at: 0) { answer($1) } }
-
-    /// One of several that share a closure, which is told whose turn it is.
     public init(at place: Int, _ answer: @escaping @Sendable (_ place: Int, ReadResult) -> Bool) {
         (self.place, answerAt) = (place, answer)
     }
@@ -22,7 +21,7 @@ public struct ClientRead: Sendable {
     func answer(_ result: ReadResult) -> Bool { answerAt(place, result) }
 
     /// It won't be read.
-    public func refuse() { _ = answer(.busy) }
+    func refuse() { _ = answer(.busy) }
 }
 
 /// Answers reads that are confirmed, in their order: from memory as far as that goes, and the rest on a thread that may wait for
@@ -81,7 +80,7 @@ final class ReadDesk: Sendable {
 
     /// A read that gets the engine's own snapshot.
     func answerFromEngine(_ done: @escaping @Sendable (ReadResult) -> Void) {
-        let read = ClientRead { result in
+        let read = ClientRead(at: 0) { _, result in
             done(result)
             return true
         }

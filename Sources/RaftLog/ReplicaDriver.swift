@@ -390,7 +390,7 @@ public struct ReplicaDriver: Sendable {
         collectReads(output, &effects)
         stamp(&effects.messages)
         output.confirmedReads.recycle()
-        swap(&core.output.confirmedReads, &output.confirmedReads)
+        if core.output.confirmedReads.isEmpty { swap(&core.output.confirmedReads, &output.confirmedReads) }
         return effects
     }
 

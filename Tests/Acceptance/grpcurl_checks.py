@@ -1,4 +1,4 @@
-"""Go's gRPC as a client, by way of grpcurl. Debian has no package of it: without one in PATH this is skipped."""
+"""Go's gRPC as a client, by way of grpcurl. Debian has no package of it: without one in PATH, or of scripts/bootstrap, this is skipped."""
 
 import base64
 import json
@@ -9,6 +9,8 @@ import subprocess
 from checks import check
 from harness import ROOT, Cluster, Skipped, require, wait_for
 
+GRPCURL = shutil.which("grpcurl") or shutil.which("grpcurl", path=os.path.join(ROOT, ".build-tools/bin"))
+
 
 def text(content):
     """Bytes as protobuf's JSON has them."""
@@ -18,7 +20,7 @@ def text(content):
 def call(address, method, *messages):
     """The answers, and what is said of the call's status."""
     done = subprocess.run(
-        ["grpcurl", "-plaintext", "-max-time", "30", "-import-path", os.path.join(ROOT, "Proto"), "-proto", "flotilla/v1/kv.proto",
+        [GRPCURL, "-plaintext", "-max-time", "30", "-import-path", os.path.join(ROOT, "Proto"), "-proto", "flotilla/v1/kv.proto",
          "-d", "@", address, f"flotilla.v1.Kv/{method}"],
         input="\n".join(map(json.dumps, messages)), capture_output=True, text=True, timeout=60)
     answers, rest = [], done.stdout.strip()
@@ -31,7 +33,7 @@ def call(address, method, *messages):
 
 @check(["rocksdb"])
 def grpcurl_calls_and_keeps_a_session(engine):
-    if not shutil.which("grpcurl"):
+    if not GRPCURL:
         raise Skipped("grpcurl isn't installed")
     with Cluster(engine, groups=(100,), controllers=1, shards=2).up() as cluster:
         # Longer than a frame and than a first window.

@@ -11,7 +11,7 @@ import time
 
 from checks import check
 from harness import PROGRAM, Cluster, Skipped, free_ports, require, wait_for
-from raw_http2 import DATA, PING, RST_STREAM, RawConnection, field, message
+from raw_http2 import DATA, PING, RST_STREAM, RawConnection, field, message, varint
 
 # Above the soft limit that most systems give a process.
 IDLE = 1200
@@ -308,6 +308,37 @@ def raft_messages_in_pieces_stay_within_the_budget(engine):
             close(connections)
         wait_for("room again", lambda: held(node) < 1 << 20, 60, 0.5)
         require_works(cluster, node, "afterwards")
+
+
+@check(["rocksdb"])
+def what_a_stranger_says_of_himself_is_not_kept(engine):
+    node, cluster = small_cluster(engine)
+    with cluster.up(), RawConnection(node.address) as connection:
+        def send(stream, frame):
+            rest, end = memoryview(frame), time.monotonic() + 30
+            while rest and not connection.streams[stream].is_ended:
+                require(time.monotonic() < end and connection.is_open, "the node takes no more of a frame")
+                rest = rest[connection.send(stream, rest):]
+                connection.pump(0.001)
+
+        for number in (1, 3):
+            stream = connection.call("/flotilla.v1.Peer/Raft")
+            send(stream, message(field(number, b"a" * 100_000)))
+            wait_for("a refusal", lambda: connection.pump(0.01) or connection.streams[stream].is_ended, 20, 0)
+        # Heartbeats of ever other replicas, to an earlier life of this one.
+        before, stream = anonymous_bytes(node), connection.call("/flotilla.v1.Peer/Raft")
+        for first in range(1 << 14, (1 << 14) + 200_000, 1_000):
+            send(stream, b"".join(
+                message(field(2, field(1, 100) + field(2, b"\1" + varint(sender) + bytes(33) + b"\1\6\0\0")) + field(3, b"a" * 259))
+                for sender in range(first, first + 1_000)))
+        require(not connection.streams[stream].is_ended, "the heartbeats were refused")
+        require((grown := anonymous_bytes(node) - before) < 24 << 20, f"the node has grown by {grown >> 20} MiB")
+        require_works(cluster, node, "afterwards")
+
+
+def anonymous_bytes(node):
+    with open(f"/proc/{node.process.pid}/status") as status:
+        return next(int(line.split()[1]) for line in status if line.startswith("RssAnon")) << 10
 
 
 @check(["rocksdb"])

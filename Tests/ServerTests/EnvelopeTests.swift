@@ -62,6 +62,16 @@ import Wire
         #expect(try carry(&packer, &unpacker).isEmpty)
     }
 
+    @Test func anEntryOfALaterProgramIsNotTaken() throws {
+        var encoded = append(0, at: 2).encoded
+        // Behind it are the stamp and the payload's length.
+        let kind = encoded.count - 3
+        encoded[kind] = Entry.Kind.membership.rawValue
+        _ = try Message(encoded: encoded)
+        encoded[kind] += 1
+        #expect(throws: CodingError("entry kind")) { try Message(encoded: encoded) }
+    }
+
     @Test func garbageIsRefusedNotTrusted() {
         var unpacker = EnvelopeUnpacker()
         var frame = ByteWriter()

@@ -12,7 +12,7 @@ extension GroupFront {
         fileprivate var commands: [[UInt8]] = []
         /// One for each of them.
         fileprivate var finishes: [Finish] = []
-        var reads: [ClientRead] = []
+        fileprivate var reads: [Read] = []
         /// When it came, of `HostClock.nanoseconds`.
         let start = HostClock.nanoseconds()
         /// Told true before several reads are answered one behind the other, and false after them.
@@ -22,49 +22,67 @@ extension GroupFront {
             commands.append(command)
             finishes.append(finish)
         }
+
+        /// - Parameter read: as that of a `ClientRead`.
+        mutating func add(_ read: @escaping @Sendable (ReadResult) -> Bool) { reads.append(.other(read)) }
     }
 
+    fileprivate enum Read: Sendable {
+        case transaction(KvTransaction, Finish)
+        case other(@Sendable (ReadResult) -> Bool)
+    }
+
+    /// One closure for all commands, and one for all reads.
     func submit(_ submission: inout Submission) {
-        defer { (submission.commands, submission.finishes, submission.reads) = ([], [], []) }
-        guard !submission.commands.isEmpty || !submission.reads.isEmpty else { return }
-        guard let host = node.host else {
-            // It has stopped since.
-            for finish in submission.finishes { answer(.busy, finish) }
-            for read in submission.reads { read.refuse() }
-            return
-        }
-        if submission.reads.count > 1, let isReading = submission.isReading {
-            func saying(_ isBeginning: Bool) -> ClientRead {
-                ClientRead { _ in
+        let (commands, finishes) = (exchange(&submission.commands, with: []), exchange(&submission.finishes, with: []))
+        var asked = exchange(&submission.reads, with: [])
+        guard !commands.isEmpty || !asked.isEmpty else { return }
+        if asked.count > 1, let isReading = submission.isReading {
+            func saying(_ isBeginning: Bool) -> Read {
+                .other { _ in
                     isReading(isBeginning)
                     return true
                 }
             }
-            submission.reads.insert(saying(true), at: 0)
-            submission.reads.append(saying(false))
+            asked.insert(saying(true), at: 0)
+            asked.append(saying(false))
         }
-        host.submit(submission.commands, reads: submission.reads) { [finishes = submission.finishes] in
-            self.answer($1, finishes[$0])
+        guard let host = node.host else {
+            // It has stopped since.
+            for finish in finishes { answer(.busy, finish) }
+            for read in asked { _ = answer(read, .busy) }
+            return
+        }
+        let read = { @Sendable [asked] (place: Int, result: ReadResult) in self.answer(asked[place], result) }
+        host.submit(commands, reads: asked.indices.map { ClientRead(at: $0, read) }) { self.answer($1, finishes[$0]) }
+    }
+
+    private func answer(_ read: Read, _ result: ReadResult) -> Bool {
+        switch read {
+        case .other(let answer): return answer(result)
+        case .transaction(let transaction, let finish):
+            guard finish.isCrowded else { return answer(transaction, result, isLast: false, finish) }
+            finish(.failure(Self.crowded))
+            return true
         }
     }
 
     /// - Parameters:
     ///   - stamp: `nil`: a retry executes again.
-    ///   - isFull: so many answers wait already for whoever asks that no more is to be read.
+    ///   - reply: gets one answer with this `id`, on any thread, and perhaps before this returns.
+    ///   - mayBeCrowded: nothing is read while `reply` is full.
     ///   - submission: to which it is added; nothing is done before that is submitted.
-    ///   - done: called once, on any thread, and perhaps before this returns.
     /// - Returns: false, if it has to wait for its turn, and whatever comes after it would overtake it.
     func transact(
-        _ transaction: KvTransaction, _ stamp: SessionStamp? = nil,
-        isFull: @escaping @Sendable () -> Bool = { false }, in submission: inout Submission,
-        done: @escaping @Sendable (Result<KvOutcome, KvError>) -> Void
+        _ transaction: KvTransaction, _ stamp: SessionStamp? = nil, id: UInt64, reply: any ResponseSink,
+        mayBeCrowded: Bool = true, in submission: inout Submission
     ) -> Bool {
         guard let host = node.host else {
-            done(.failure(node.unavailable()))
+            reply.send(KvResponse(id: id, node.unavailable()))
             return true
         }
         if let flaw = transaction.flaw ?? stamp?.flaw {
-            done(.failure(KvError(.invalidArgument, flaw)))
+            reply.send(KvResponse(id: id, KvError(.invalidArgument, flaw)))
             return true
         }
         hotKeys.note(isWrite: !transaction.isRead) {
@@ -74,14 +92,9 @@ extension GroupFront {
         let shard = shard(ofKey: transaction.steps[0].key)
         let pending = NodeMetrics.Pending(
             operation: transaction.isRead ? .get : .transact, shard: shard, start: submission.start)
-        let finish = Finish(metrics: node.metrics, pending: pending, done: done)
+        let finish = Finish(metrics: node.metrics, pending: pending, id: id, reply: reply, mayBeCrowded: mayBeCrowded)
         if transaction.isRead {
-            submission.reads.append(
-                ClientRead { result in
-                    guard isFull() else { return self.answer(transaction, result, isLast: false, finish) }
-                    finish(.failure(Self.crowded))
-                    return true
-                })
+            submission.reads.append(.transaction(transaction, finish))
             return true
         }
         if transaction.addsData, node.space.isShort, host.status.role == .leader {
@@ -113,7 +126,7 @@ extension GroupFront {
             }
             let place = longAnswers.enter(command.count) {
                 // Nothing is done for who doesn't take what he has asked for.
-                guard !isFull() else {
+                guard !finish.isCrowded else {
                     finish(.failure(Self.crowded))
                     return longAnswers.leave()
                 }
@@ -144,13 +157,20 @@ extension GroupFront {
     fileprivate struct Finish: Sendable {
         let metrics: NodeMetrics
         let pending: NodeMetrics.Pending
-        let done: @Sendable (Result<KvOutcome, KvError>) -> Void
+        let id: UInt64
+        let reply: any ResponseSink
+        let mayBeCrowded: Bool
+
+        var isCrowded: Bool { mayBeCrowded && reply.isFull(for: id) }
 
         func callAsFunction(_ result: Result<KvOutcome, KvError>) {
-            var error: KvError?
-            if case .failure(let refusal) = result { error = refusal }
-            metrics.answered(pending, error, at: HostClock.nanoseconds())
-            done(result)
+            let response =
+                switch result {
+                case .success(let outcome): KvResponse(id: id, .transacted(outcome))
+                case .failure(let error): KvResponse(id: id, error)
+                }
+            metrics.answered(pending, response, at: HostClock.nanoseconds())
+            reply.send(response)
         }
     }
 

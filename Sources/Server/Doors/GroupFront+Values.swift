@@ -17,26 +17,25 @@ extension GroupFront {
         done: @escaping @Sendable ([[UInt8]?]) -> Void
     ) {
         let start = submission.start
-        submission.reads.append(
-            ClientRead { [self] result in
-                var found = Found()
-                do throws(EngineError) {
-                    if case .ready(let snapshot) = result, !isFull() {
-                        try read(keys, GroupReader(node.layout, in: snapshot), into: &found)
-                    }
-                } catch {
-                    // Of other errors the key's own read tells.
-                    if error == ClientRead.notInMemory { return false }
+        submission.add { [self] result in
+            var found = Found()
+            do throws(EngineError) {
+                if case .ready(let snapshot) = result, !isFull() {
+                    try read(keys, GroupReader(node.layout, in: snapshot), into: &found)
                 }
-                let now = HostClock.nanoseconds()
-                for (key, shard) in zip(keys, found.shards) {
-                    hotKeys.note(isWrite: false) { key }
-                    node.metrics.answered(
-                        NodeMetrics.Pending(operation: .get, shard: shard, start: start), nil, at: now)
-                }
-                done(found.values)
-                return true
-            })
+            } catch {
+                // Of other errors the key's own read tells.
+                if error == ClientRead.notInMemory { return false }
+            }
+            let now = HostClock.nanoseconds()
+            for (key, shard) in zip(keys, found.shards) {
+                hotKeys.note(isWrite: false) { key }
+                node.metrics.answered(
+                    NodeMetrics.Pending(operation: .get, shard: shard, start: start), nil, at: now)
+            }
+            done(found.values)
+            return true
+        }
     }
 
     private struct Found {

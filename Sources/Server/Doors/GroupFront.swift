@@ -86,12 +86,7 @@ final class GroupFront: KvHandler {
                 }
             case .transact(let transaction, let stamp):
                 // Nobody here waits for a turn: answers may overtake each other.
-                _ = transact(transaction, stamp, isFull: { reply.isFull(for: id) }, in: &transactions) { result in
-                    switch result {
-                    case .success(let outcome): reply.send(KvResponse(id: id, .transacted(outcome)))
-                    case .failure(let error): reply.send(KvResponse(id: id, error))
-                    }
-                }
+                _ = transact(transaction, stamp, id: id, reply: reply, in: &transactions)
             case .write(let key, let operation, let stamp):
                 hotKeys.note(isWrite: true) { key }
                 if let error = Self.invalid(key: key, operation, stamp) {

@@ -429,10 +429,15 @@ final class Node<Machine: StateMachine>: Sendable {
     func receive(_ messages: [Message], from address: String) {
         guard let host else { return }
         if let first = messages.first {
-            let known = host.status.membership[first.from]
+            let members = host.status.membership
+            let known = members[first.from]
             // An earlier life of a member that was replaced says nothing of where the member is.
             if known == nil || known?.incarnation == first.fromIncarnation {
-                learned.withLock { $0[first.from] = known?.address == address ? nil : address }
+                learned.withLock { learned in
+                    // Anybody can claim any number. Who has something to say says again where he is.
+                    if learned.count > 2 * Membership.membersMax { learned = learned.filter { members[$0.key] != nil } }
+                    learned[first.from] = known?.address == address ? nil : address
+                }
             }
         }
         host.receive(messages)

@@ -62,6 +62,10 @@ public enum RaftFrame {
             default: try reader.skip(field)
             }
         }
+        // Both are kept, and nobody counts them.
+        guard cluster.count <= Limits.clusterIDBytesMax, address.count <= Limits.addressBytesMax else {
+            throw CodingError("frame (its sender's cluster or address is too long)")
+        }
         if !sender.clusterID.elementsEqual(cluster) { sender.clusterID = Array(cluster) }
         guard !sender.address.utf8.elementsEqual(address) else { return }
         guard let text = String(validating: address, as: UTF8.self) else { throw CodingError("message") }

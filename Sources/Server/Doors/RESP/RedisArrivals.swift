@@ -1,8 +1,9 @@
+internal import Keyspace
 internal import RaftHost
 internal import Synchronization
 
 /// What other threads have found for a connection, until its event loop takes it over.
-final class RedisArrivals: Sendable {
+final class RedisArrivals: ResponseSink {
     struct Arrival {
         var number: Int
         var finish: RedisConnection.Finish
@@ -26,10 +27,33 @@ final class RedisArrivals: Sendable {
     /// Of a pipeline's commands.
     private static let usualCount = 16
     private let state = Mutex(State())
+    private let load: AnswerLoad
     private let tell: @Sendable () -> Void
 
     /// - Parameter tell: has the event loop call `take`, soon.
-    init(tell: @escaping @Sendable () -> Void) { self.tell = tell }
+    init(_ load: AnswerLoad, tell: @escaping @Sendable () -> Void) {
+        self.load = load
+        self.tell = tell
+    }
+
+    /// Of a transaction whose id is the number of its command.
+    func send(_ response: KvResponse) {
+        let result: Result<KvOutcome, KvError> =
+            switch response.result {
+            case .transacted(let outcome): .success(outcome)
+            case .failed(let error): .failure(error)
+            default: .failure(KvError(.internal, "a transaction was answered as something else"))
+            }
+        count(Int(response.id), .outcome(result))
+    }
+
+    func isFull(for id: UInt64) -> Bool { load.isFull }
+
+    /// `add` for what `AnswerLoad` doesn't have yet.
+    func count(_ number: Int, _ finish: RedisConnection.Finish) {
+        load.add(finish.bytes)
+        add(number, finish)
+    }
 
     func add(_ number: Int, _ finish: RedisConnection.Finish) {
         let tells = state.withLock { state in

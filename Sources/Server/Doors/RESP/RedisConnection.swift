@@ -141,7 +141,7 @@ final class RedisConnection: ChannelInboundHandler {
         desk.meters.clients.open(id, name(remote), at: name(local)) { channel.close(promise: nil) }
         let own = NIOLoopBound(self, eventLoop: context.eventLoop)
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
-        arrivals = RedisArrivals { [eventLoop = context.eventLoop] in
+        arrivals = RedisArrivals(load) { [eventLoop = context.eventLoop] in
             eventLoop.execute { own.value.arrive(bound.value) }
         }
         (isOpen, number) = (true, gate.number(of: channel))
@@ -278,10 +278,8 @@ final class RedisConnection: ChannelInboundHandler {
         conversation.noteGets()
         (gets, words, heardAt) = (keys[...], [Self.get, keys[0]], submission.start)
         let (number, version) = (begin(.alone, Owed(isMuted: false)), conversation.version)
-        desk.front.readValues(of: keys, isFull: isFull, in: &submission) { [arrivals, load] values in
-            let finish = Finish.values(.values(values, version: version), count: values.count)
-            load.add(finish.bytes)
-            arrivals?.add(number, finish)
+        desk.front.readValues(of: keys, isFull: isFull, in: &submission) { [arrivals] values in
+            arrivals?.count(number, .values(.values(values, version: version), count: values.count))
         }
         return true
     }
@@ -358,9 +356,9 @@ final class RedisConnection: ChannelInboundHandler {
             let one = Owed(reading: reading, key: transaction.steps[0].key, isMuted: isMuted)
             if desk.proxy != nil, !isElsewhere { (one.asked, one.stamp) = (transaction, stamp) }
             keep(turn, for: one)
-            let tell = teller(begin(kind, one))
-            if isElsewhere { return ask(transaction, stamp, tell) }
-            isHeldUp = !desk.front.transact(transaction, stamp, isFull: isFull, in: &submission, done: tell)
+            let number = begin(kind, one)
+            guard !isElsewhere, let arrivals else { return ask(transaction, stamp, teller(number)) }
+            isHeldUp = !desk.front.transact(transaction, stamp, id: UInt64(number), reply: arrivals, in: &submission)
         case .scatter(let parts, let reading):
             guard mayStart(.alone) else { return false }
             let one = Owed(reading: reading, isMuted: isMuted)
@@ -375,9 +373,10 @@ final class RedisConnection: ChannelInboundHandler {
                 key: transaction.steps[0].key, isMuted: isMuted)
             one.watched = transaction
             if desk.proxy != nil { one.asked = transaction }
-            let tell = teller(begin(.alone, one))
-            if desk.isElsewhere(transaction.steps[0].key) { return ask(transaction, nil, tell) }
-            _ = desk.front.transact(transaction, in: &submission, done: tell)
+            let number = begin(.alone, one)
+            guard !desk.isElsewhere(one.key), let arrivals else { return ask(transaction, nil, teller(number)) }
+            _ = desk.front.transact(
+                transaction, id: UInt64(number), reply: arrivals, mayBeCrowded: false, in: &submission)
         case .kill(let filter):
             guard mayStart(.alone) else { return false }
             let (answer, endsItself) = desk.meters.clients.kill(filter, by: id)
@@ -445,11 +444,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// What any thread may call when a command has come to something.
     private func teller(_ number: Int) -> RedisProxy.Done {
-        { [arrivals, load] result in
-            let finish = Finish.outcome(result)
-            load.add(finish.bytes)
-            arrivals?.add(number, finish)
-        }
+        { [arrivals] in arrivals?.count(number, .outcome($0)) }
     }
 
     private func add(_ answer: RESPValue, isMuted: Bool = false) {
