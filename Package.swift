@@ -141,7 +141,7 @@ var targets: [Target] = [
 
     // Raft: the pure core and replica driver, and the shell that runs them.
     .target(name: "RaftLog", dependencies: ["Bytes", "Engines", "Identifiers", deque], swiftSettings: settings),
-    .target(name: "RaftHost", dependencies: ["RaftLog", "Engines"], swiftSettings: settings),
+    .target(name: "RaftHost", dependencies: ["Bytes", "RaftLog", "Engines"], swiftSettings: settings),
     .testTarget(
         name: "RaftLogTests", dependencies: ["Bytes", "RaftLog", "RaftHost", "Engines", "Simulator"],
         exclude: ["Transcripts"], swiftSettings: tests),

@@ -63,7 +63,7 @@ public struct ShardMap: Sendable, Equatable {
         /// Who founded it: the hash of its bootstrap record, which a group that lost all its disks can't have again.
         /// Empty until the group has said so.
         public var identity: [UInt8]
-        /// The group has been heard of. One that hasn't has never served anything, and may be forgotten.
+        /// The group has been heard of, since it joined or was given up. One that hasn't has served nothing since, and may be forgotten.
         public var hasReported: Bool
         /// Its part of the shards. With 0 it has only those that are pinned to it.
         public var weight: GroupWeight

@@ -372,7 +372,7 @@ public struct GroupReader {
         let applied = try applied().position.index
         let isFrozen = record.state != .serving
         var page = ShardChanges(through: max(applied, index), isAll: true, isFrozen: isFrozen && applied >= index)
-        guard record.tracking?.epoch == shard.epoch,
+        guard index < applied, record.tracking?.epoch == shard.epoch,
             let notes = try layout.family(ChangeRows.family(shard.shard), in: view)
         else { return page }
         let family = try family(shard.shard)

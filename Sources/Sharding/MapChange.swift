@@ -95,6 +95,8 @@ extension ShardMap {
     }
 
     private static func end(of move: Move, _ row: Row) -> MapChange.ShardEvent {
+        // Its source has left, and had nothing of it.
+        if row.isBlank, row.epoch > move.epoch, row.gid != move.from { return .begins(at: row.gid) }
         if row.gid == move.to { return move.phase == .collecting ? .collected(from: move.from) : .arrived(at: move.to) }
         if move.phase == .collecting { return .goesBack(to: move.from) }
         // What a group has had from the beginning counts as blank, whatever is in it now.

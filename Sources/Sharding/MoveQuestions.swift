@@ -125,7 +125,8 @@ public enum ExportQuestion: Sendable, Equatable {
     /// The whole group, for the member of this incarnation.
     case snapshot(for: Incarnation)
     /// A shard that is on the move: from here, or to here.
-    case shard(ShardEpoch)
+    /// - Parameter isWhole: as it is frozen, for who can't follow its changes.
+    case shard(ShardEpoch, isWhole: Bool)
     /// The whole group in portable chunks, for a tool that is no member.
     /// - Parameter fromLeader: refuse unless this node leads, and has confirmed that it does.
     case copy(fromLeader: Bool)

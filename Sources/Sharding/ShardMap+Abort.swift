@@ -55,7 +55,7 @@ extension ShardMap {
         }
     }
 
-    /// The group's data is lost for good: it may begin again with empty shards. What is on the move from it ends where its
+    /// The group's data is lost for good: it may begin again with empty shards, or leave. What is on the move from it ends where its
     /// newest copy is: the target's log decides whether it has that copy, and needs nothing of the source to do so. What is on
     /// its way to it stays with its source, as by force.
     ///
@@ -64,6 +64,8 @@ extension ShardMap {
         guard groups[gid] != nil else { throw unknown(gid) }
         groups[gid]?.identity = []
         groups[gid]?.membershipIndex = 0
+        // It may never be founded anew: then it leaves without handing anything over.
+        groups[gid]?.hasReported = false
         var hasEnded = false
         for shard in shardIDs {
             let row = self[shard]
@@ -91,7 +93,7 @@ extension ShardMap {
                 hasEnded = true
             }
         }
-        if hasEnded { moveHasEnded(isHeld: isHeld) }
+        if hasEnded || groups[gid]?.isLeaving == true { moveHasEnded(isHeld: isHeld) }
     }
 
     /// Nobody has the shard any more: the group that had it begins with nothing, under an epoch that nothing was ever

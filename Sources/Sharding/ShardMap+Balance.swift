@@ -41,6 +41,7 @@ extension ShardMap {
     mutating func placeOrphans(avoiding: [ShardID: GroupID] = [:]) {
         let open = openGroups
         guard !open.isEmpty else { return }
+        for gid in groups.filter({ $0.value.isLeaving && !$0.value.hasReported }).keys.sorted() { takeBack(from: gid) }
         let orphans = shardIDs.filter { self[$0].move == nil && isOrphan($0) }
         guard !orphans.isEmpty else { return }
         // What is still on its way out of other groups will be among them.

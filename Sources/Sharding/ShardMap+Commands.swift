@@ -121,14 +121,17 @@ extension ShardMap {
         removeEmptiedGroups()
     }
 
-    /// What was given to a group that nobody has ever heard of: it has served nothing, frozen nothing and decided nothing,
+    /// What was given to a group that nobody has heard of, ever or since it was given up: it has served nothing, frozen nothing and decided nothing,
     /// so nothing need come from it, and no move to it has begun.
-    private mutating func takeBack(from gid: GroupID) {
+    mutating func takeBack(from gid: GroupID) {
         for shard in shardIDs {
             let row = self[shard]
             if let move = row.move, move.from == gid {
                 // Nobody will ever say that it has ended.
-                if pinned.contains(shard), groups[move.to]?.isLeaving == false {
+                if move.phase == .collecting {
+                    // Of a group that was given up and was only cut off.
+                    self[shard].move = nil
+                } else if pinned.contains(shard), groups[move.to]?.isLeaving == false {
                     self[shard] = Row(gid: move.to, epoch: move.epoch + 1, isBlank: true)
                 } else {
                     self[shard] = Row(gid: .none, epoch: move.epoch, isBlank: false)

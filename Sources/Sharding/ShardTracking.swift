@@ -121,9 +121,14 @@ public struct ShardChanges: Sendable, Equatable {
 
     public var payloadBytes: Int { rows.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) } }
 
-    /// Of the rows: what arrives is what was sent.
-    public var checksum: ContentHash {
+    /// What arrives is what was sent, and answers the question that was asked.
+    public func checksum(of shard: ShardEpoch, after index: LogIndex) -> ContentHash {
         var sum = ContentHash()
+        let numbers = [UInt64(shard.shard.rawValue), shard.epoch, index, through, isAll ? 1 : 0, isFrozen ? 1 : 0]
+        // No row has an empty key.
+        numbers.flatMap { bigEndianBytes($0) }.withUnsafeBytes {
+            sum.add(key: UnsafeRawBufferPointer(start: nil, count: 0), value: $0)
+        }
         for row in rows {
             // A row without a value is something else than one with an empty one.
             let marked = row.value.map { [1] + $0 } ?? [0]

@@ -198,3 +198,37 @@ def a_shard_of_a_lost_group_ends_where_its_newest_copy_is(engine):
         require(found and found.items() <= keys.items() and len(found) < len(keys), f"{len(found)} keys are left")
         cluster.run("kv", "put", "key0", "again")
         back_up(cluster)
+
+
+@check(["rocksdb"])
+def a_target_that_is_there_is_not_overruled_by_force(engine):
+    with Cluster(engine, shards=2).up({"FLOTILLA_FAILPOINTS": "before-collect=60000"}) as cluster:
+        require(cluster.query()["shards"] == [100, 101], f"{cluster.query()}")
+        keys = {f"key{number}": f"value{number}" for number in range(50)}
+        cluster.put_many(list(keys.items()))
+        cluster.move(1, 100)
+        wait_for("the activation", lambda: [move["phase"] for move in cluster.query()["moves"]] == ["Collecting"])
+        lose(cluster, 101)
+        code, _, err = cluster.cli("controller", "move", "1", "--force-abort", "--accept-loss")
+        require(code == 1 and "group 100 isn't lost" in err and "give-up 101" in err, f"the wrong end: exit {code}: {err}")
+        cluster.run("controller", "give-up", "101", "--lose-data")
+        require(cluster.query()["moves"] == [] and cluster.contents() == keys, "contents differ")
+
+
+@check(["rocksdb"])
+def a_group_that_is_never_founded_anew_can_be_removed(engine):
+    with Cluster(engine, shards=4).up() as cluster:
+        keys = {f"key{number}": f"value{number}" for number in range(50)}
+        cluster.put_many(list(keys.items()))
+        lose(cluster, 101)
+        lost = [str(shard) for shard, gid in enumerate(cluster.query()["shards"]) if gid == 101]
+        cluster.run("controller", "leave", "101")
+        out = cluster.run("controller", "give-up", "101", "--lose-data").decode()
+        require(f"shards {', '.join(lost)}: lost" in out, out)
+        cluster.wait_settled(30)
+        config = cluster.query()
+        require(list(config["groups"]) == ["100"] and set(config["shards"]) == {100}, f"{config}")
+        found = cluster.contents()
+        require(found and found.items() < keys.items(), f"{len(found)} keys are left")
+        cluster.put_many(list(keys.items()))
+        back_up(cluster)

@@ -265,7 +265,14 @@ def a_group_whose_disks_are_there_is_not_given_up(engine):
     with Cluster(engine, groups=(100,), shards=2).up() as cluster:
         cluster.run("kv", "put", "k", "v")
         code, _, err = cluster.cli("controller", "give-up", "100", "--lose-data")
-        require(code == 1 and "nothing is lost" in err, f"exit {code}: {err}")
+        require(code == 1 and "isn't lost" in err, f"exit {code}: {err}")
+        for node in cluster.group(100)[1:]:
+            node.kill()
+        wait_for("the last one to know no leader", lambda: all(row.get("role") != "Leader" for row in cluster.status(100)))
+        code, _, err = cluster.cli("controller", "give-up", "100", "--lose-data")
+        require(code == 1 and "group recover" in err, f"without a leader: exit {code}: {err}")
+        for node in cluster.group(100)[1:]:
+            node.start()
         require(cluster.get("k") == "v", "the value is lost")
 
 

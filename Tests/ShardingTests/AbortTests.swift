@@ -215,6 +215,39 @@ import Testing
         #expect(bench.map[shard] == .init(gid: 1, epoch: used + 1, isBlank: true))
     }
 
+    /// Its machines are gone: nobody would ever hand a shard over, or say that a move has ended.
+    @Test(arguments: [true, false]) func aGroupThatIsGivenUpLeavesWithoutAWord(leavesFirst: Bool) throws {
+        let bench = try moving()
+        let commands: [ControllerCommand] = [.giveUp(1), .leave([1])]
+        for command in leavesFirst ? commands.reversed() : commands { try bench.run(command) }
+        #expect(bench.map.moves.allSatisfy { $0.move.from == .none && $0.move.to == 2 }, "their targets may have them")
+        for (shard, move) in bench.map.moves {
+            let before = bench.map
+            try bench.run(.report(shard: shard, epoch: move.epoch, event: .rejected))
+            #expect(bench.map.changes(since: before).contains(.shards([shard], .begins(at: 2))))
+        }
+        #expect(bench.map.groups[1] == nil)
+        #expect(bench.map.shards.allSatisfy { $0.gid == 2 && $0.isBlank && $0.move == nil })
+    }
+
+    @Test func whatHasArrivedFromAGroupThatWasGivenUpStaysWhereItIs() throws {
+        let bench = try moving()
+        try bench.run(.giveUp(1))
+        try bench.run(.move(shard: 1, to: 2))
+        let epoch = try #require(bench.map[1].move?.epoch)
+        try bench.run(.report(shard: 1, epoch: epoch, event: .activated))
+        try bench.run(.leave([1]))
+        #expect(bench.map[1] == .init(gid: 2, epoch: epoch, isBlank: false))
+    }
+
+    @Test func aGroupThatWasGivenUpAndHasBegunAnewHandsItsShardsOver() throws {
+        let bench = try moving()
+        try bench.run(.giveUp(1))
+        try bench.hear()
+        try bench.run(.leave([1]))
+        #expect(bench.map[1].gid == 1 && bench.map[1].move?.from == 1)
+    }
+
     // MARK: - The log of a source
 
     private func value(_ bench: Group) throws -> String? { try bench.get(Self.key) }
@@ -288,6 +321,13 @@ import Testing
         #expect(try source.reader.record(0)?.state == .gone)
         #expect(try source.run(.adopt(later, shardCount: 4)) == .stepped)
         #expect(try source.reader.record(0)?.state == .serving && value(source) == nil)
+    }
+
+    @Test func nothingHasChangedBehindAnyIndexThatIsAskedFor() throws {
+        let source = try source()
+        #expect(try source.run(.prepare(epoch, to: 2)) == .stepped)
+        _ = try source.write(Self.key, .put(value: bytes("other")))
+        #expect(try source.reader.changes(of: epoch, after: .max, bytesMax: 1)?.rows == [])
     }
 
     @Test func whatHasGoneDoesNotThawIntoAnEmptyShard() throws {

@@ -13,9 +13,28 @@ import Testing
         #expect(table.open(subject, as: 2, now: 0) == .wait(1))
         table.made(1, now: 5)
         #expect(table.open(subject, as: 3, now: 9) == .ready(1))
-        let other = ExportTable.Subject(shard: subject.shard, formats: subject.formats, isFrozen: true)
-        #expect(table.open(other, as: 4, now: 9) == .make)
-        #expect(table.has(subject) && table.has(other))
+        let late = ExportTable.Subject(shard: subject.shard, formats: subject.formats, isFrozen: true)
+        #expect(table.makeWay(for: late) == [] && table.open(late, as: 4, now: 9) == .ready(1))
+    }
+
+    @Test func aWholeOneTakesThePlaceOfTheEarlierOne() {
+        var table = ExportTable()
+        let other = ExportTable.Subject(shard: ShardEpoch(shard: 4, epoch: 2), formats: subject.formats)
+        #expect(table.open(subject, as: 1, now: 0) == .make && table.open(other, as: 2, now: 0) == .make)
+        for number: UInt64 in [1, 2] { table.made(number, now: 0) }
+        let whole = ExportTable.Subject(shard: subject.shard, formats: subject.formats, isFrozen: true, isWhole: true)
+        #expect(table.makeWay(for: whole) == [1] && table.open(whole, as: 3, now: 9) == .make)
+        table.made(3, now: 9)
+        #expect(table.makeWay(for: whole) == [] && table.open(subject, as: 4, now: 9) == .ready(3))
+    }
+
+    @Test func movesKeepNobodyFromASnapshot() {
+        var table = ExportTable()
+        let seats = (0...ExportTable.openMax).map {
+            let shard = ShardEpoch(shard: ShardID(clamping: $0), epoch: 2)
+            return table.open(.init(shard: shard, formats: subject.formats), as: UInt64($0), now: 0)
+        }
+        #expect(seats.last == .full && table.open(nil, as: 100, now: 0) == .make)
     }
 
     private var native: ExportTable.Subject { .init(shard: subject.shard, formats: ["native", "portable"]) }
@@ -77,9 +96,9 @@ import Testing
         _ = table.open(subject, as: 2, now: 0)
         table.made(1, now: 5)
         let closes = [table.close(1)]
-        #expect(closes == [false] && table.has(subject))
+        #expect(closes == [false] && table.format(of: 1) != nil)
         let later = [table.close(1), table.close(1)]
-        #expect(later == [true, false] && !table.has(subject))
+        #expect(later == [true, false] && table.format(of: 1) == nil)
     }
 
     @Test func whatHasFailedIsMadeAnew() {

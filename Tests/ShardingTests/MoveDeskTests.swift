@@ -443,14 +443,37 @@ import Testing
     }
 
     @Test func changesThatWereDamagedOnTheirWayAreNotTaken() {
-        let call = StageCall(order(.through(30)))
+        var (call, desk) = (StageCall(order(.through(30))), TargetDesk())
+        #expect(call.heard(.staged(copy(hashes, through: 11)), &desk) == .follow(after: 11))
         let sent = page(through: 20)
-        #expect(call.refusal(of: sent, checksum: sent.checksum) == nil)
-        var damaged = sent
-        damaged.rows[0].value = [0, 3]
-        #expect(call.refusal(of: damaged, checksum: sent.checksum) != nil)
-        damaged.rows[0].value = nil
-        #expect(call.refusal(of: damaged, checksum: sent.checksum) != nil)
+        let sum = sent.checksum(of: shard, after: 11)
+        #expect(call.refusal(of: sent, checksum: sum) == nil)
+        let damages: [(inout ShardChanges) -> Void] = [
+            { $0.rows[0].value = [0, 3] }, { $0.rows[0].value = nil }, { $0.through += 1 }, { $0.isAll.toggle() },
+            { $0.isFrozen.toggle() },
+        ]
+        for damage in damages {
+            var damaged = sent
+            damage(&damaged)
+            #expect(call.refusal(of: damaged, checksum: sum) != nil)
+        }
+        let later = ShardEpoch(shard: shard.shard, epoch: shard.epoch + 1)
+        #expect(call.refusal(of: sent, checksum: sent.checksum(of: later, after: 11)) != nil, "of another move")
+        #expect(call.refusal(of: sent, checksum: sent.checksum(of: shard, after: 12)) != nil, "there is a gap")
+    }
+
+    @Test func whoHasFailedIsAskedLast() {
+        var order = order(.through(30))
+        order.addresses = ["a", "b", "c"]
+        var (call, desk) = (StageCall(order), TargetDesk())
+        call.passOver("a")
+        #expect(call.sources == ["b", "c", "a"])
+        desk.noteDamage(of: shard, from: "a")
+        #expect(desk.inOrder(order.addresses, for: shard) == ["b", "c", "a"])
+        desk.noteDamage(of: shard, from: "b")
+        #expect(desk.inOrder(order.addresses, for: shard) == ["c", "a", "b"])
+        #expect(desk.inOrder(["x"], for: shard) == ["x"])
+        #expect(desk.inOrder(order.addresses, for: ShardEpoch(shard: shard.shard, epoch: 99)) == order.addresses)
     }
 
     @Test func whatIsBeingFetchedIsNotSwept() {

@@ -168,6 +168,23 @@ extension MoveDriverTests {
         #expect(bench.count(where: isCommand(.reject(shard))) == 0)
     }
 
+    @Test(arguments: [true, false]) func onlyWhatNobodyWaitsForIsTriedEverMoreRarely(isServed: Bool) throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        let refusal = MoveAnswer.failed(.init("no", isForGood: true))
+        var tries = 0
+        for _ in 0..<240 {
+            if bench.count(where: isLeader) > 0 {
+                try bench.answer(.leader("a2"), where: isLeader)
+                try bench.answer(isServed ? .decision(.activated(hashes)) : refusal) { $0 == .decision(shard) }
+                if isServed { try bench.answer(refusal) { $0 == .report(shard, .activated) } }
+                tries += 1
+            }
+            bench.pass(500)
+        }
+        #expect(isServed ? (20...30).contains(tries) : tries == 240)
+    }
+
     @Test func aMoveThatFailsBehindItsCopyEachTimeEndsToo() throws {
         var bench = Bench(Self.leader())
         bench.driver.patience = 2_000

@@ -30,6 +30,22 @@ extension MoveDriverTests {
         #expect(!bench.asks.contains { if case .snapshot = $0.question { true } else { false } })
     }
 
+    @Test(arguments: [false, true]) func aSourceThatFailsForAMomentCostsNoSnapshot(isForGood: Bool) throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        bench.driver.observe(lacking())
+        bench.asks = []
+        bench.pump()
+        let began = bench.now
+        while bench.count(where: { $0 == snapshot(3) }) == 0, bench.now < began + 60_000 {
+            try bench.answer(.leader(nil), where: isLeader)
+            try bench.answer(.failed(.init("no", isForGood: isForGood)), where: isFreeze)
+            try bench.answer(.failed(.init("none")), where: isKept)
+            bench.pass(500)
+        }
+        #expect(bench.now - began == (isForGood ? 1_000 : 11_000))
+    }
+
     func isKept(_ question: MoveQuestion) -> Bool {
         if case .fetch(let order) = question { order.goal == .kept && order.source.gid == Self.own } else { false }
     }

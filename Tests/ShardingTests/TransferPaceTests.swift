@@ -109,3 +109,11 @@ import Testing
         #expect(node.pace.rate == nil)
     }
 }
+
+extension TransferPaceTests {
+    @Test func changesCountTowardsTheLimit() {
+        var (limited, free) = (TransferPace(limit: 1_000), TransferPace())
+        #expect(limited.carry(changes: 500, now: 1) == 499 && limited.carry(500, now: 1) == 999)
+        #expect(free.carry(changes: 1 << 30, now: 1) == 0)
+    }
+}

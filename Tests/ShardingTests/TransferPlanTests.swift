@@ -1,4 +1,5 @@
 import Engines
+import Keyspace
 import RaftLog
 import Sharding
 import Testing
@@ -214,6 +215,24 @@ import Testing
             #expect(Self.failure(steps)?.contains("are free") == true)
             #expect(plan.roomNeeded == 0)
         }
+    }
+
+    @Test func nobodyExportsAgainWhatDoesNotFit() throws {
+        var plan = Self.plan([Self.one, "127.0.0.1:99"])
+        _ = plan.begin(now: 0)
+        let offer = Self.offer(1, [("a", 600)])
+        var roomier = plan
+        #expect(Self.failure(roomier.opened(offer, turn: 1, room: 600, now: 1)) == nil, "another form may fit")
+        #expect(Self.failure(plan.opened(offer, turn: 1, room: 599, now: 1)) != nil)
+        let (what, other) = (
+            ExportQuestion.shard(ShardEpoch(shard: 1, epoch: 2), isWhole: false), ExportQuestion.copy(fromLeader: true)
+        )
+        var shortages = Shortages()
+        shortages.note(what, takes: try #require(plan.roomLacked), now: 1)
+        #expect(shortages.obstacle(to: what, room: 1_199, now: Shortages.memory) != nil)
+        #expect(shortages.obstacle(to: what, room: 1_200, now: 2) == nil)
+        #expect(shortages.obstacle(to: other, room: 0, now: 2) == nil)
+        #expect(shortages.obstacle(to: what, room: 0, now: 1 + Shortages.memory) == nil, "it may be smaller by now")
     }
 
     @Test func moreThanWasAnnouncedIsNotTaken() throws {

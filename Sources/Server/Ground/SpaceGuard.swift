@@ -1,5 +1,7 @@
 internal import Engines
 internal import Logging
+internal import RaftHost
+internal import Sharding
 internal import Synchronization
 
 /// Keeps a node from filling its disk to the last byte.
@@ -23,6 +25,7 @@ package final class SpaceGuard: Sendable {
     private let short = Atomic<Bool>(false)
     /// For transfers.
     let room: DiskRoom
+    private let shortages = Mutex(Shortages())
 
     init(_ directory: NodeDirectory, _ engine: any StorageEngine, log: Logger) {
         self.directory = directory
@@ -43,6 +46,17 @@ package final class SpaceGuard: Sendable {
 
     private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
         directory.freeBytes.map { $0 - min($0, lowBytes) }
+    }
+
+    /// An offer was refused that would have taken so many bytes.
+    func noteShortage(of what: ExportQuestion, taking bytes: UInt64) {
+        shortages.withLock { $0.note(what, takes: bytes, now: HostClock.monotonic()) }
+    }
+
+    /// Why nobody is to be asked for it now; `nil`: it may fit.
+    func obstacle(to what: ExportQuestion) -> String? {
+        let left = room.promise { ($0, 0) }.result
+        return shortages.withLock { $0.obstacle(to: what, room: left, now: HostClock.monotonic()) }
     }
 
     /// A write found no room. Called from the thread that will try again.

@@ -214,10 +214,10 @@ final class MoveSource: Sendable {
     // MARK: - Exports
 
     /// Of a shard that is on the move, from here or to here. Its header is the index of its source's log that it is as of.
-    func openExport(of shard: ShardEpoch, formats: [String]) async throws -> ExportOffer {
+    func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
         let isFrozen = try await view { try $0.frozen(shard) != nil }
         let known = node.engine.capabilities.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
-        let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen)
+        let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)
         return try await node.exports.open(subject, in: node.directory.staging) { [self] directory, wanted in
             try node.noticingDamage { try export(shard, as: wanted, to: directory) }
         }

@@ -98,14 +98,17 @@ final class MoveTarget: Sendable {
     {
         let order = call.order
         var last: any Error = MoveObstacle(text: "group \(order.source.gid) has no members")
-        for address in order.addresses {
+        for address in call.sources {
             let sent: (page: ShardChanges, checksum: ContentHash)
             do {
                 sent = try await node.calls.changes(of: order.shard, after: index, from: order.source, at: address)
             } catch {
                 last = error
+                call.passOver(address)
                 continue
             }
+            await Failpoint.reach("changes-fetched")
+            if call.hasTime { try await node.pacer.carry(changes: sent.page.payloadBytes) }
             if let refusal = call.refusal(of: sent.page, checksum: sent.checksum) {
                 last = refusal
                 continue
@@ -138,13 +141,15 @@ final class MoveTarget: Sendable {
 
     /// The files of a shard, from the first group that gives them. Throws what the first one has said.
     private func fetch(
-        _ shard: ShardEpoch, from holders: [SourceGroup], formats: [String], into directory: String,
+        _ shard: ShardEpoch, isWhole: Bool = false, from holders: [SourceGroup], formats: [String],
+        into directory: String,
         _ progress: TransferProgress = TransferProgress()
     ) async throws -> (ExportFetch.Fetched, from: GroupID) {
         var first: MoveObstacle?
         for holder in holders {
             let fetch = ExportFetch(
-                ExportFetch.Order(party: holder.party, what: .shard(shard), formats: formats), from: holder.addresses,
+                ExportFetch.Order(party: holder.party, what: .shard(shard, isWhole: isWhole), formats: formats),
+                from: state.withLock { $0.desk.inOrder(holder.addresses, for: shard) },
                 of: "group \(holder.party.gid)", into: directory, liveness: node.calls.liveness, pacer: node.pacer,
                 space: node.space, progress: progress)
             do { return (try await node.run(fetch), holder.party.gid) } catch let obstacle as MoveObstacle {
@@ -166,7 +171,7 @@ final class MoveTarget: Sendable {
             var isKept = false
             defer { if !isKept { staging.removeSoon(directory) } }
             let (files, _) = try await fetch(
-                order.shard, from: [source], formats: [ChunkFormat.portable], into: directory)
+                order.shard, isWhole: true, from: [source], formats: [ChunkFormat.portable], into: directory)
             guard order.isAll(files.manifests.first?.contentHash) else {
                 throw MoveObstacle(text: "what came isn't what was frozen")
             }
@@ -205,6 +210,7 @@ final class MoveTarget: Sendable {
         let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
         await Failpoint.reach("before-fetch")
         // All members are to share one export, whoever asks first and however late the last one does.
+        if call.hasTime { await node.probeUnheard() }
         let formats = node.probe.common(of: host.formats)
         let (fetched, holder) = try await fetch(
             order.shard, from: order.holders(own: own, host.status.membership, node.id), formats: formats,
@@ -221,10 +227,12 @@ final class MoveTarget: Sendable {
                 try host.discardStaged([name])
                 return try host.stage(name, StagedFamily(family: nil, note: note))
             }
-            let family = try self.load(manifest, from: "\(directory)/0", host)
+            let suspect = { self.state.withLock { $0.desk.noteDamage(of: order.shard, from: fetched.address) } }
+            let family = try self.load(manifest, from: "\(directory)/0", host, wasDamaged: suspect)
             do {
                 let found = try node.pacer.hashes(of: family, in: node.engine, hasTime: call.hasTime)
                 if let refusal = call.refusal(ofLoaded: found, sent: manifest.contentHash) {
+                    suspect()
                     throw self.alarming(refusal)
                 }
                 let snapshot = try node.engine.snapshot()
@@ -248,12 +256,14 @@ final class MoveTarget: Sendable {
 
     private static func stagingName(_ shard: ShardEpoch) -> String { "\(shard.shard).\(shard.epoch)" }
 
-    /// Some engines look at the content hash themselves. What has merely been damaged on its way is fetched again.
+    /// Some engines look at the content hash themselves. What has merely been damaged on its way, or on its sender's disk, is fetched again.
     private func load(
-        _ manifest: FamilyManifest, from directory: String, _ host: ReplicaHost<GroupMachine>
+        _ manifest: FamilyManifest, from directory: String, _ host: ReplicaHost<GroupMachine>, wasDamaged: () -> Void
     ) throws -> FamilyID {
         do throws(EngineError) { return try host.load(manifest, from: directory) } catch {
-            guard case .corruption = error, ExportFile.areWhole(manifest, in: directory) else { throw error }
+            guard case .corruption = error else { throw error }
+            wasDamaged()
+            guard ExportFile.areWhole(manifest, in: directory) else { throw error }
             throw alarming(KvError(.copyDiffers, error.description))
         }
     }

@@ -51,15 +51,27 @@ extension Node {
         }
     }
 
-    /// Refuses to give a group up that is there: it has a leader, and was founded by whom the map knows.
-    func checkIsLost(_ gid: GroupID, _ group: ShardMap.Group) async throws(KvError) {
-        guard !group.identity.isEmpty, let leader = await calls.leader(of: gid, at: group.addresses),
-            await identify(leader, of: gid)?.answer.record?.hash == group.identity
-        else { return }
+    /// Refuses to call a group lost of which a node is there, with a directory of those that the map knows. It needn't have a leader:
+    /// that may be a matter of seconds.
+    ///
+    /// - Parameter remedy: what to do instead.
+    func checkIsLost(_ gid: GroupID, _ group: ShardMap.Group, remedy: String) async throws(KvError) {
+        guard !group.identity.isEmpty else { return }
+        let present = await withTaskGroup(of: String?.self) { tasks in
+            for address in group.addresses {
+                tasks.addTask {
+                    await self.identify(address, of: gid)?.answer.record?.hash == group.identity ? address : nil
+                }
+            }
+            var present: [String] = []
+            for await case let address? in tasks { present.append(address) }
+            return present
+        }
+        guard !present.isEmpty else { return }
         throw KvError(
             .failedPrecondition,
-            "group \(gid) has a leader, at \(leader), and all its data: nothing is lost; if it is to go all the same, stop "
-                + "the group's nodes first")
+            "group \(gid) isn't lost: it answers at \(present.sorted().joined(separator: ", ")); \(remedy); if it is to count as "
+                + "lost all the same, stop the group's nodes first")
     }
 
     private func identify(_ address: String, of gid: GroupID) async -> Identified? {

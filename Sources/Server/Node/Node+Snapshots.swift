@@ -82,7 +82,7 @@ extension Node: ReplicaTransport {
     /// - Parameter openShard: does it for a shard.
     func openExport(
         _ question: ExportQuestion, of party: Party, formats: [String],
-        openShard: (ShardEpoch) async throws -> ExportOffer
+        openShard: (ShardEpoch, _ isWhole: Bool) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         guard let host else { throw unavailable() }
         try check(party)
@@ -101,7 +101,7 @@ extension Node: ReplicaTransport {
                 let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
                 return (made.header.encoded, made.manifests)
             }
-        case .shard(let shard): return try await openShard(shard)
+        case .shard(let shard, let isWhole): return try await openShard(shard, isWhole)
         case .copy(let fromLeader): return try await openCopy(fromLeader: fromLeader, of: host)
         }
     }

@@ -280,8 +280,7 @@ final class Node<Machine: StateMachine>: Sendable {
         links.followLosses { [weak self] in self?.lostTouch(at: $0) }
         let task = Task { [probe] in
             await probe.run { [weak self] in
-                guard let status = self?.host?.status else { return [] }
-                return status.membership.members.filter { $0.id != status.id }
+                self?.fellows ?? []
             } ask: { [weak self] member in
                 guard let self else { return nil }
                 return await identify(address(of: member))
@@ -468,6 +467,12 @@ final class Node<Machine: StateMachine>: Sendable {
             return state.core.place(of: member.id, known: member.address, heardAt: heardAt)
         }
     }
+
+    /// The other members.
+    private var fellows: [Member] { host?.status.membership.members.filter { $0.id != id } ?? [] }
+
+    /// Takes a second if one of them hangs.
+    func probeUnheard() async { await probe.probeUnheard(fellows) { await self.identify(self.address(of: $0)) } }
 
     /// Where a peer has sent from last: newer than what is applied here knows.
     func lastAddress(of peer: ReplicaID) -> String? {

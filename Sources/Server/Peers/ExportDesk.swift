@@ -48,6 +48,7 @@ final class ExportDesk: Sendable {
     /// - Parameter subject: several receivers may have it: it is made once, and gone when the last of them has closed it.
     func open(_ subject: Subject? = nil, in staging: StagingArea, _ make: @escaping Make) async throws -> ExportOffer {
         removeIdle()
+        if let subject { remove { $0.makeWay(for: subject) } }
         let id = UInt64.random(in: 1...UInt64.max)
         let task = try state.withLock { state -> Task<ExportOffer, any Error> in
             switch state.table.open(subject, as: id, now: HostClock.monotonic()) {

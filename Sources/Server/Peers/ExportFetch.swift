@@ -31,7 +31,8 @@ final class ExportFetch: Sendable {
             request.formats = formats
             switch what {
             case .snapshot(let life): request.snapshotFor = Data(life.bytes)
-            case .shard(let shard): request.shard = Flotilla_V1_ShardEpoch(shard)
+            case .shard(let shard, let isWhole):
+                (request.shard, request.whole) = (Flotilla_V1_ShardEpoch(shard), isWhole)
             case .copy(let fromLeader): request.copy.fromLeader = fromLeader
             }
             return request
@@ -46,6 +47,8 @@ final class ExportFetch: Sendable {
         var room: DiskRoom.Promise?
         /// Bytes that an earlier try had brought.
         var spared: UInt64
+        /// Whose offer it was.
+        var address: String
     }
 
     private enum Input: Sendable {
@@ -103,6 +106,7 @@ final class ExportFetch: Sendable {
     /// Returns when everything is here; throws a `MoveObstacle` if nobody has it all.
     func run() async throws -> Fetched {
         defer { end() }
+        if let sentence = space.obstacle(to: order.what) { throw MoveObstacle(text: sentence, lacksRoom: true) }
         let earlier = earlierManifests
         var steps = state.withLock { state in
             state.plan.resume(earlier) { fileBytes(path($0)) }
@@ -113,11 +117,12 @@ final class ExportFetch: Sendable {
             for step in steps {
                 switch step {
                 case .done(let header, let manifests):
-                    let (room, spared) = state.withLock { ($0.promise, $0.plan.spared) }
-                    return Fetched(header: header, manifests: manifests, room: room, spared: spared)
+                    let (room, spared, address) = state.withLock { ($0.promise, $0.plan.spared, $0.plan.address) }
+                    return Fetched(header: header, manifests: manifests, room: room, spared: spared, address: address)
                 case .failed(let sentence):
-                    throw MoveObstacle(
-                        text: sentence, lacksRoom: state.withLock { $0.plan.lacksRoom } || !space.hasRoom)
+                    let lacked = state.withLock { $0.plan.roomLacked }
+                    if let lacked { space.noteShortage(of: order.what, taking: lacked) }
+                    throw MoveObstacle(text: sentence, lacksRoom: lacked != nil || !space.hasRoom)
                 case .arrange(let families, let keeping): try arrange(families, keeping)
                 default: carryOut(step)
                 }

@@ -29,15 +29,7 @@ final class PeerProbe: Sendable {
     ) async {
         while !Task.isCancelled {
             let members = members()
-            await withTaskGroup(of: Void.self) { group in
-                for member in members {
-                    group.addTask {
-                        let start = HostClock.nanoseconds()
-                        guard let answer = await ask(member), answer.id == member.id else { return }
-                        self.heard(answer, of: member, after: HostClock.nanoseconds() - start)
-                    }
-                }
-            }
+            await probe(members, ask)
             peers.withLock { peers in
                 let ids = Set(members.map(\.id))
                 peers = peers.filter { ids.contains($0.key) }
@@ -46,6 +38,23 @@ final class PeerProbe: Sendable {
                 }
             }
             try? await Task.sleep(for: Self.interval)
+        }
+    }
+
+    /// The same once, for those who haven't answered since this process began.
+    func probeUnheard(_ members: [Member], ask: @escaping @Sendable (Member) async -> Identified?) async {
+        await probe(peers.withLock { peers in members.filter { peers[$0.id]?.heardAt == nil } }, ask)
+    }
+
+    private func probe(_ members: [Member], _ ask: @escaping @Sendable (Member) async -> Identified?) async {
+        await withTaskGroup(of: Void.self) { group in
+            for member in members {
+                group.addTask {
+                    let start = HostClock.nanoseconds()
+                    guard let answer = await ask(member), answer.id == member.id else { return }
+                    self.heard(answer, of: member, after: HostClock.nanoseconds() - start)
+                }
+            }
         }
     }
 

@@ -91,4 +91,10 @@ final class TransferPacer: Sendable {
         let wait = state.withLock { $0.pace.carry(UInt64(bytes), now: HostClock.monotonic()) }
         if wait > 0 { try await Task.sleep(for: .milliseconds(Int64(wait))) }
     }
+
+    /// The same for a page of changes.
+    func carry(changes bytes: Int) async throws {
+        let wait = state.withLock { $0.pace.carry(changes: UInt64(bytes), now: HostClock.monotonic()) }
+        if wait > 0 { try await Task.sleep(for: .milliseconds(Int64(wait))) }
+    }
 }

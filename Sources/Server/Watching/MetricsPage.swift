@@ -119,6 +119,11 @@ package enum MetricsPage {
         }
         for move in status.arrivals {
             page.gauge(
+                "flotilla_move_step", "1 for the step that a move is in.", UInt64(1),
+                [("shard", "\(move.shard)"), ("from", "\(move.from)"), ("step", "\(move.step)")])
+        }
+        for move in status.arrivals {
+            page.gauge(
                 "flotilla_move_behind_bytes", "Changed at the source, and still to come.", move.behindBytes,
                 [("shard", "\(move.shard)"), ("from", "\(move.from)")])
         }

@@ -11,7 +11,7 @@ public import RaftLog
 /// An export is files on a disk, so their number is bounded; one that is the same for all is made once. Its number comes
 /// from the caller, who draws it: whoever knows it may read.
 public struct ExportTable: Sendable {
-    /// Exports that are open or being made.
+    /// Exports that are open or being made: so many of shards, and so many of the whole group.
     public static let openMax = 8
     /// One that nobody has read for so long goes.
     public static let idleMax: Milliseconds = 60_000
@@ -28,10 +28,13 @@ public struct ExportTable: Sendable {
         public var shard: ShardEpoch
         /// The forms that both ends know, best first.
         public var formats: [String]
-        /// Who asks after the freeze gets all of it, whoever still reads what was made before.
+        /// The shard is frozen by now.
         public var isFrozen: Bool
+        /// What was made before that won't do.
+        public var isWhole: Bool
 
-        public init(shard: ShardEpoch, formats: [String], isFrozen: Bool = false) {
+        public init(shard: ShardEpoch, formats: [String], isFrozen: Bool = false, isWhole: Bool = false) {
+            self.isWhole = isWhole
             self.isFrozen = isFrozen
             self.shard = shard
             self.formats = formats
@@ -67,11 +70,11 @@ public struct ExportTable: Sendable {
 
         /// What it is of if one more receiver shares it; `nil`: that one can't.
         func shared(with wanted: Subject, now: Milliseconds) -> Subject? {
-            guard let subject, subject.shard == wanted.shard, subject.isFrozen == wanted.isFrozen else { return nil }
+            guard let subject, subject.shard == wanted.shard, subject.isFrozen || !wanted.isWhole else { return nil }
             var shared = subject
             shared.formats.removeAll { !wanted.formats.contains($0) }
             guard let format = shared.formats.first else { return nil }
-            let mayChange = !isMade && !subject.isFrozen && now <= changesUntil
+            let mayChange = !isMade && !subject.isFrozen && !wanted.isFrozen && now <= changesUntil
             return format == subject.formats.first || mayChange ? shared : nil
         }
     }
@@ -96,11 +99,22 @@ public struct ExportTable: Sendable {
             exports[shared]?.usedAt = now
             return export.isMade ? .ready(shared) : .wait(shared)
         }
-        guard exports.values.count(where: { $0.kept == nil }) < Self.openMax, exports[number] == nil else {
-            return .full
-        }
+        // Moves keep no follower from its snapshot.
+        let alike = exports.values.count { $0.kept == nil && ($0.subject == nil) == (subject == nil) }
+        guard alike < Self.openMax, exports[number] == nil else { return .full }
         exports[number] = Export(subject: subject, changesUntil: now + Self.changingMax, usedAt: now)
         return .make
+    }
+
+    /// Before `open`: exports whose place this one takes, and whose files go. A whole one is asked for once nobody who gets on
+    /// reads an earlier one any more.
+    public mutating func makeWay(for subject: Subject) -> [UInt64] {
+        guard subject.isWhole, subject.isFrozen else { return [] }
+        let earlier = exports.filter { _, export in
+            export.isMade && export.subject.map { $0.shard == subject.shard && !$0.isFrozen } ?? false
+        }.keys.sorted()
+        for number in earlier { exports[number] = nil }
+        return earlier
     }
 
     /// The form that a shared export must have. Whoever is making it in another one begins again.
@@ -140,9 +154,6 @@ public struct ExportTable: Sendable {
     }
 
     public mutating func failed(_ number: UInt64) { exports[number] = nil }
-
-    /// Whether it is there, or is being made: then another receiver costs no room.
-    public func has(_ subject: Subject) -> Bool { exports.values.contains { $0.subject == subject } }
 
     /// Whether it may be read. If so `endRead` must follow.
     public mutating func beginRead(_ number: UInt64) -> Bool {

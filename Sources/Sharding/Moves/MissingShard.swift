@@ -14,7 +14,13 @@ struct MissingShard: Sendable {
     private let own: Party
     /// How often the own group was asked for the files, in this try and in earlier ones.
     private var fellowTries: Int
+    /// Of the first try.
+    private let since: Milliseconds
+    /// The source may still give it: no try counts, and no snapshot is asked for.
+    private var awaitsSource: Bool
 
+    /// For a source that elects, or has as many exports as it may.
+    private static let sourcePatience: Milliseconds = 10_000
     /// The first may come before they are there, by a map that is old. What is kept may be of no use, and so there is an end.
     private static let fellowTriesMax = 2
 
@@ -32,12 +38,14 @@ struct MissingShard: Sendable {
     ///   - earlier: the last try, for whichever shard.
     init(
         _ shard: ShardEpoch, from source: SourceGroup?, to own: Party, _ standing: MoveDriver.Standing,
-        after earlier: MissingShard?
+        after earlier: MissingShard?, now: Milliseconds
     ) {
         self.shard = shard
         self.source = source
         self.own = own
-        fellowTries = earlier?.shard == shard ? earlier?.fellowTries ?? 0 : 0
+        let earlier = earlier?.shard == shard ? earlier : nil
+        (fellowTries, since) = (earlier?.fellowTries ?? 0, earlier?.since ?? now)
+        awaitsSource = source != nil && now < since + Self.sourcePatience
         term = standing.term
         // The members known here are those before the entry that waits: all of them may have left since. Whoever brings the
         // log to this replica is the leader of those who are there now, wherever it is. The others are asked too: with a
@@ -76,6 +84,7 @@ struct MissingShard: Sendable {
         // The leader's order to stage it is being carried out: a snapshot of the whole group is not needed yet.
         case (.fetching, _) where answer.failure.isBusy, (.fetchingKept, _) where answer.failure.isBusy:
             return .over(nil)
+        case (.fetchingKept, .failed) where awaitsSource: return .over(nil)
         case (.fetchingKept, _):
             fellowTries += 1
             if case .failed = answer, fellowTries == Self.fellowTriesMax {
@@ -83,12 +92,14 @@ struct MissingShard: Sendable {
             }
             return .over(nil)
         case (.copying(let id), _): return copy(.noSnapshot(id, answer.failure))
-        default: return askFellows(source.map { .notAtSource(shard, $0.party.gid, answer.failure) })
+        default:
+            if answer.failure.isForGood { awaitsSource = false }
+            return askFellows(source.map { .notAtSource(shard, $0.party.gid, answer.failure) })
         }
     }
 
     private mutating func askFellows(_ note: MoveNote?) -> Step {
-        guard fellowTries < Self.fellowTriesMax else { return copy(note) }
+        guard fellowTries < Self.fellowTriesMax else { return awaitsSource ? .over(note) : copy(note) }
         phase = .fetchingKept
         return .ask(.fetch(StageOrder(shard: shard, goal: .kept, source: own, addresses: places.map(\.address))), note)
     }

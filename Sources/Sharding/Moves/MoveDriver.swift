@@ -24,6 +24,7 @@ public struct MoveDriver: Sendable {
     /// Commands that adopt shards, before their answers are awaited.
     private static let adoptionsAtOnce = 256
     private static let restAfterFailure: Milliseconds = 500
+    private static let refusedRestMax: Milliseconds = 10_000
     private static let mapRest: Milliseconds = 200
     private static let foreignRest: Milliseconds = 10_000
     private static let recordsRest: Milliseconds = 100
@@ -541,8 +542,9 @@ public struct MoveDriver: Sendable {
             let hasComeFurther = move.times[.copied] != nil && copied.insert(shard).inserted
             failing[shard] = hasComeFurther ? now : failing[shard] ?? now
             moves[shard] = nil
-            // Its place goes to another one meanwhile.
-            resting[shard] = now + Self.restAfterFailure
+            // Its place goes to another one meanwhile. A source that won't remove its copy reads all of it for each try.
+            let refused = failure.isForGood && move.step == .collecting ? (now - (failing[shard] ?? now)) / 4 : 0
+            resting[shard] = now + min(max(Self.restAfterFailure, refused), Self.refusedRestMax)
         }
     }
 
@@ -559,7 +561,7 @@ public struct MoveDriver: Sendable {
             from = source(move.from, group)
         }
         let party = Party(clusterID: clusterID, gid: own, identity: standing.identity)
-        var begun = MissingShard(shard, from: from, to: party, standing, after: missingTried)
+        var begun = MissingShard(shard, from: from, to: party, standing, after: missingTried, now: now)
         let step = begun.begin()
         missing = begun
         take(step, now)

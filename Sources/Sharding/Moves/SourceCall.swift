@@ -179,7 +179,7 @@ public struct SourceCall: Sendable {
             if let index, let page = sight.changes, page.isAll, page.isFrozen,
                 page.payloadBytes <= LastChanges.bytesMax
             {
-                frozen.last = LastChanges(after: index, page: page, checksum: page.checksum)
+                frozen.last = LastChanges(after: index, page: page, checksum: page.checksum(of: shard, after: index))
             }
             return .frozen(frozen)
         case (.looking(let theirs), .looked(let sight)):

@@ -45,7 +45,13 @@ public struct StageCall: Sendable {
     private var hasTriedLast = false
     private var hasFetched = false
 
-    public init(_ order: StageOrder) { self.order = order }
+    /// Whom to ask for changes, in this order.
+    public private(set) var sources: [String]
+
+    public init(_ order: StageOrder) { (self.order, sources) = (order, order.addresses) }
+
+    /// A source hasn't given a page. It may hang, and would be waited for at each one: it is asked last from now on.
+    public mutating func passOver(_ address: String) { sources = sources.filter { $0 != address } + [address] }
 
     private var shard: ShardEpoch { order.shard }
 
@@ -72,7 +78,7 @@ public struct StageCall: Sendable {
             if let last = order.last, staged.through >= last.after, !hasTriedLast {
                 hasTriedLast = true
                 // What was damaged on its way is asked for.
-                if last.page.checksum == last.checksum { return changed(last.page) }
+                if last.page.checksum(of: shard, after: last.after) == last.checksum { return changed(last.page) }
             }
             return .follow(after: staged.through)
         case .absent, .staged:
@@ -135,7 +141,7 @@ public struct StageCall: Sendable {
 
     /// What is wrong with a page that has come.
     public func refusal(of page: ShardChanges, checksum: ContentHash) -> KvError? {
-        guard page.checksum != checksum else { return nil }
+        guard page.checksum(of: shard, after: copy?.through ?? 0) != checksum else { return nil }
         return KvError(
             .unavailable, "changes of shard \(shard.shard) from group \(order.source.gid) were damaged on their way",
             retryAfterMilliseconds: 20)

@@ -13,7 +13,25 @@ public struct TargetDesk: Sendable {
     /// The last move of each shard whose files were to be kept.
     private var kept: [ShardID: UInt64] = [:]
 
+    /// Who has sent files of a shard's last move that were of no use, the latest last.
+    private var suspects: [ShardID: (epoch: UInt64, addresses: [String])] = [:]
+
     public init() {}
+
+    public mutating func noteDamage(of shard: ShardEpoch, from address: String) {
+        let earlier = suspects(of: shard).filter { $0 != address }.suffix(Limits.groupAddressesMax)
+        suspects[shard.shard] = (shard.epoch, earlier + [address])
+    }
+
+    /// Whom to ask for files first. A suspect would offer the same ones again, for as long as anybody has them open.
+    public func inOrder(_ addresses: [String], for shard: ShardEpoch) -> [String] {
+        let suspects = suspects(of: shard)
+        return addresses.filter { !suspects.contains($0) } + suspects.filter(addresses.contains)
+    }
+
+    private func suspects(of shard: ShardEpoch) -> [String] {
+        suspects[shard.shard].flatMap { $0.epoch == shard.epoch ? $0.addresses : nil } ?? []
+    }
 
     /// Whether to fetch files for members that are away: once, however often the end of a move is tried.
     public mutating func beginKeeping(_ shard: ShardEpoch) -> Bool {

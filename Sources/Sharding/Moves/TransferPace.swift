@@ -116,12 +116,20 @@ public struct TransferPace: Sendable {
     /// So many bytes have gone through. How many milliseconds to wait before the next ones.
     public mutating func carry(_ bytes: UInt64, now: Milliseconds) -> Milliseconds {
         carried += bytes
-        // A wait is of whole milliseconds, and what it has lacked or had too much is made up for.
-        func next(after last: Double, at rate: UInt64?) -> Double {
-            rate.map { max(last, Double(now) - 1) + Double(bytes) * 1000 / Double($0) } ?? 0
-        }
-        freeByLimitAt = next(after: freeByLimitAt, at: limit)
-        freeAt = next(after: freeAt, at: isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate)
-        return Milliseconds(max(0, freeByLimitAt - Double(now), min(Double(Self.waitMax), freeAt - Double(now))))
+        let rate = isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate
+        freeAt = Self.end(of: bytes, after: freeAt, at: rate, now: now)
+        return max(
+            carry(changes: bytes, now: now), Milliseconds(max(0, min(Double(Self.waitMax), freeAt - Double(now)))))
+    }
+
+    /// The same for changes that a copy follows, of which only the limit holds: the slower they come, the more their writers are slowed.
+    public mutating func carry(changes bytes: UInt64, now: Milliseconds) -> Milliseconds {
+        freeByLimitAt = Self.end(of: bytes, after: freeByLimitAt, at: limit, now: now)
+        return Milliseconds(max(0, freeByLimitAt - Double(now)))
+    }
+
+    /// A wait is of whole milliseconds, and what it has lacked or had too much is made up for.
+    private static func end(of bytes: UInt64, after last: Double, at rate: UInt64?, now: Milliseconds) -> Double {
+        rate.map { max(last, Double(now) - 1) + Double(bytes) * 1000 / Double($0) } ?? 0
     }
 }

@@ -116,8 +116,8 @@ public struct TransferPlan: Sendable {
     public private(set) var spared: UInt64 = 0
     /// What this disk needs from now on, for files and for what is made of them. 0: nothing is being fetched.
     public private(set) var roomNeeded: UInt64 = 0
-    /// An offer was refused for want of room on this disk.
-    public private(set) var lacksRoom = false
+    /// The least that an offer would have taken that was refused for want of room on this disk.
+    public private(set) var roomLacked: UInt64?
 
     /// - Parameters:
     ///   - addresses: of those who have it, in the order in which they are asked.
@@ -127,6 +127,9 @@ public struct TransferPlan: Sendable {
         self.subject = subject
         failure = "\(subject) has no members"
     }
+
+    /// Who is asked, or has given all.
+    public var address: String { addresses.indices.contains(source) ? addresses[source] : "" }
 
     /// When `woken` is to be called at the latest.
     public var wakeAt: Milliseconds? {
@@ -212,11 +215,12 @@ public struct TransferPlan: Sendable {
         (total, spared) = (needed, copied)
         roomNeeded = neededHere == .max ? .max : neededHere - copied
         guard roomNeeded <= room, roomNeeded < .max else {
-            let missing = roomNeeded >> 20
-            (roomNeeded, lacksRoom) = (0, true)
-            return [.close(address: address, export: offer.export)]
-                + next(
-                    "\(needed >> 20) MiB are to come, which takes \(missing) MiB, and \(room >> 20) MiB are free", now)
+            let sentence =
+                "\(needed >> 20) MiB are to come, which takes \(roomNeeded >> 20) MiB, and \(room >> 20) MiB are free"
+            (roomNeeded, roomLacked) = (0, min(roomNeeded, roomLacked ?? .max))
+            // Another engine's files may be taken as they are. Where not even these fit, the others would export in vain.
+            let isHopeless = needed > room || needed == .max
+            return [.close(address: address, export: offer.export)] + next(sentence, isLast: isHopeless, now)
         }
         self.offer = offer
         attempts = 0
@@ -300,8 +304,6 @@ public struct TransferPlan: Sendable {
     }
 
     // MARK: - Steps
-
-    private var address: String { addresses.indices.contains(source) ? addresses[source] : "" }
 
     private static func isSafe(_ name: String) -> Bool {
         !name.isEmpty && !name.contains("/") && !name.hasPrefix(".") && !name.utf8.contains(0)
@@ -389,9 +391,9 @@ public struct TransferPlan: Sendable {
         return steps
     }
 
-    private mutating func next(_ reason: String, _ now: Milliseconds) -> [Step] {
+    private mutating func next(_ reason: String, isLast: Bool = false, _ now: Milliseconds) -> [Step] {
         failure = "\(subject)'s node at \(address): \(reason)"
-        source += 1
+        source = isLast ? addresses.count : source + 1
         return open(now)
     }
 

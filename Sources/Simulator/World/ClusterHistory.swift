@@ -20,6 +20,8 @@ struct ClusterHistory {
         var call: ObservedOperation.Call
         var began: UInt64
         var ended: UInt64 = .max
+        /// In virtual milliseconds; the others only say what came first.
+        var beganAt: UInt64 = 0
         var outcome = Outcome.open
         /// A group has executed it, with this answer, and some replica had applied it by this moment.
         var executed: (outcome: ObservedOperation.Outcome, at: UInt64)?

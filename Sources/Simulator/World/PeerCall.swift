@@ -17,7 +17,7 @@ enum PeerQuestion {
     case source(SourceQuestion, Party)
     /// Of a member of the own group, in this life.
     case stage(StageOrder, life: Incarnation)
-    case openExport(ShardEpoch, Party)
+    case openExport(ShardEpoch, Party, isWhole: Bool)
     /// Of the source: a shard is served there now, by the node at this address.
     case handOver(ShardEpoch, Party, to: GroupID, leader: String)
     /// What has changed in a shard that is on the move.

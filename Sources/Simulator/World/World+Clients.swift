@@ -120,7 +120,7 @@ extension World {
                 chance(50) ? [.read, .append(value), .read] : [.set(value: value, if: .absent), .append(value), .read])
         }
         history.operations.append(
-            ClusterHistory.Operation(key: key, client: number, call: operation, began: takeNumber()))
+            ClusterHistory.Operation(key: key, client: number, call: operation, began: takeNumber(), beganAt: now))
         let kind: WorldClient.Operation.Kind =
             switch operation {
             case .get: .get(key: Self.key(key))
@@ -374,6 +374,7 @@ extension World {
         history.operations[id].outcome = outcome
         guard history.operations[id].key != nil else { return }
         note(at: clients[history.operations[id].client].name, "#\(id) ends: \(history.describe(id))")
+        try checkWait(of: id)
         switch outcome {
         case .open: return
         case .value: report.answered += 1

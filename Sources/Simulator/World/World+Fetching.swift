@@ -129,7 +129,8 @@ extension World {
     ) {
         guard let source = nodesByAddress[address] else { return }
         ask(
-            .openExport(incoming.call.order.shard, incoming.holders[0].party), at: source, by: node,
+            .openExport(incoming.call.order.shard, incoming.holders[0].party, isWhole: incoming.keptFor != nil),
+            at: source, by: node,
             within: Self.openPatience, isWatched: false
         ) { world, result in
             let now = world.now

@@ -55,11 +55,22 @@ extension World {
     /// Milliseconds from a freeze to its activation where nothing fails: a fixed number of messages and writes, at their slowest.
     private static let outageMax: UInt64 = 150
 
-    private func checkOutage(_ shard: ShardEpoch, keys: UInt64) throws {
+    private mutating func checkOutage(_ shard: ShardEpoch, keys: UInt64) throws {
         guard options.scenario == .longCopy, let since = frozenAt[shard] else { return }
         let sentence = "nobody served \(shard), of \(keys) keys, for \(now - since) ms"
         note(nil, sentence)
         if now - since > Self.outageMax { try violate("\(sentence), though nothing fails") }
+        lastOutage = since...now
+    }
+
+    /// The same until whoever has begun to ask meanwhile has heard who serves the shard, has asked there, and is answered.
+    private static let wholeOutageMax: UInt64 = 400
+
+    func checkWait(of id: Int) throws {
+        guard let outage = lastOutage, outage.contains(history.operations[id].beganAt) else { return }
+        let sentence = "#\(id) ends \(now - outage.lowerBound) ms after its shard was frozen"
+        note(nil, sentence)
+        if now - outage.lowerBound > Self.wholeOutageMax { try violate("\(sentence), though nothing fails") }
     }
 
     /// Those who are to have staged it have it. To be asked once the model knows all of the write that has activated the shard: it

@@ -179,7 +179,7 @@ extension World {
         case .source(.collect(let shard, _), _): "to collect \(shard)"
         case .handOver(let shard, _, let gid, _): "to let \(shard) go to group \(gid)"
         case .stage(let order, _): "to stage \(order.shard)"
-        case .openExport(let shard, _): "for an export of \(shard)"
+        case .openExport(let shard, _, _): "for an export of \(shard)"
         case .readExport(_, let row): "for rows from \(row)"
         case .closeExport: "to close an export"
         case .snapshot: "for a snapshot"

@@ -50,9 +50,9 @@ extension World {
                 return try then(&self, .failure(PeerFailure(KvError(.failedPrecondition, "this is another life"))))
             }
             stage(order, on: node, then: then)
-        case .openExport(let shard, let party):
+        case .openExport(let shard, let party, let isWhole):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
-            try openExport(shard, on: node, then: then)
+            try openExport(shard, isWhole: isWhole, on: node, then: then)
         case .changes(let shard, let party, let index):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
             view(on: node, otherwise: then) { world, reader in
@@ -63,7 +63,7 @@ extension World {
                     return try then(&world, .failure(PeerFailure(error)))
                 }
                 world.nodes[node].desks.source.brake.renew(shard.shard, now: world.now)
-                try then(&world, .success(.changes(page, checksum: page.checksum)))
+                try then(&world, .success(.changes(page, checksum: page.checksum(of: shard, after: index))))
             }
         case .readExport(let id, let row): try readExport(id, from: row, on: node, then: then)
         case .closeExport(let id):
@@ -224,12 +224,13 @@ extension World {
     // MARK: - Exports
 
     private mutating func openExport(
-        _ shard: ShardEpoch, on node: Int, then: @escaping PeerContinuation
+        _ shard: ShardEpoch, isWhole: Bool, on node: Int, then: @escaping PeerContinuation
     ) throws {
         for id in nodes[node].desks.exports.removeIdle(now: now) { nodes[node].desks.files[id] = nil }
-        var subject = ExportTable.Subject(shard: shard, formats: [ChunkFormat.portable])
+        var subject = ExportTable.Subject(shard: shard, formats: [ChunkFormat.portable], isWhole: isWhole)
         let record = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards[shard.shard]
         if case .frozen(_, shard.epoch)? = record?.state { subject.isFrozen = true }
+        for id in nodes[node].desks.exports.makeWay(for: subject) { nodes[node].desks.files[id] = nil }
         let id = takeNumber()
         switch nodes[node].desks.exports.open(subject, as: id, now: now) {
         case .full: try then(&self, .failure(PeerFailure(KvError(.busy, "too many exports are open"))))

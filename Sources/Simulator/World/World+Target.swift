@@ -37,7 +37,7 @@ extension World {
                 try world.fetch(Incoming(call: call, from: world.holders(call.order, node), then: then), on: node)
             case .follow(let index):
                 let nobody = PeerFailure("group \(call.order.source.gid) has no members")
-                try world.follow(call, after: index, from: call.order.addresses[...], nobody, on: node, then)
+                try world.follow(call, after: index, from: call.sources[...], nobody, on: node, then)
             case .take(let page, let copy): world.take(page, into: copy, call, on: node, then)
             case .discard(let error):
                 world.report.damaged += 1
@@ -84,6 +84,8 @@ extension World {
         ) { world, result in
             switch result {
             case .failure(let failure):
+                var call = call
+                call.passOver(address)
                 try world.follow(call, after: index, from: others, failure, on: node, then)
             case .success(.changes(let sent, let checksum)):
                 var (call, page) = (call, sent)
@@ -164,7 +166,7 @@ extension World {
     private mutating func damage(_ page: inout ShardChanges, on node: Int) {
         guard !isCalm, !page.rows.isEmpty, chance(2) else { return }
         let row = Int.random(in: page.rows.indices, using: &random)
-        page.rows[row].value = page.rows[row].value == nil ? [] : nil
+        if chance(20) { page.through += 1 } else { page.rows[row].value = page.rows[row].value == nil ? [] : nil }
         note(node, "a change is damaged on its way")
     }
 

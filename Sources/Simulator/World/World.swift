@@ -115,6 +115,8 @@ public struct World {
     /// What a source has frozen for a move: its hashes, and its keys with their values.
     var frozen: [ShardEpoch: ShardHashes] = [:]
     var frozenAt: [ShardEpoch: UInt64] = [:]
+    /// From the freeze to the activation of the last move, where nothing fails.
+    var lastOutage: ClosedRange<UInt64>?
     var frozenValues: [ShardEpoch: [[UInt8]: [UInt8]]] = [:]
     /// The members of a target, by their index, when it activated a shard.
     var activatedBy: [ShardEpoch: LogIndex] = [:]

@@ -205,7 +205,7 @@ public nonisolated struct Flotilla_V1_MoveRequest: Sendable {
   public var abort: Bool = false
 
   /// With abort: the target is lost for good, and the source is to serve again, whatever the target has made of the move.
-  /// Refused (INVALID_ARGUMENT) without accept_loss.
+  /// Refused (INVALID_ARGUMENT) without accept_loss, and (FAILED_PRECONDITION) while a node of the target answers.
   public var force: Bool = false
 
   /// What the target has acknowledged, if it has taken the shard over, is lost.

@@ -219,6 +219,9 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
   /// Forms in which the receiver takes families (docs/formats.md, "Exported families").
   public var formats: [String] = []
 
+  /// With shard: as it is frozen. Otherwise an earlier export will do, and the asker follows the changes since.
+  public var whole: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_What: Equatable, Sendable {
@@ -598,7 +601,8 @@ public nonisolated struct Flotilla_V1_ShardChangesPage: Sendable {
 
   public var isFrozen: Bool = false
 
-  /// Of the rows, in the text form of docs/formats.md.
+  /// Of the rows, and of one with an empty key: shard, epoch and after of the question, through, is_all and is_frozen, each in 8 bytes,
+  /// big-endian. In the text form of docs/formats.md.
   public var checksum: String = String()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1049,7 +1053,7 @@ nonisolated extension Flotilla_V1_Party: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OpenExportRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1095,6 +1099,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
         }
       }()
       case 7: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.whole) }()
       default: break
       }
     }
@@ -1131,6 +1136,9 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if !self.identity.isEmpty {
       try visitor.visitSingularBytesField(value: self.identity, fieldNumber: 7)
     }
+    if self.whole != false {
+      try visitor.visitSingularBoolField(value: self.whole, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1140,6 +1148,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if lhs.identity != rhs.identity {return false}
     if lhs.what != rhs.what {return false}
     if lhs.formats != rhs.formats {return false}
+    if lhs.whole != rhs.whole {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

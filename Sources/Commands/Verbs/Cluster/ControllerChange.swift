@@ -40,12 +40,17 @@ extension ControllerChange {
 
 /// Says which shards the last change has taken from a target that had served them; empty: none, or the controller doesn't say.
 func setbacks(in config: HeldMap, _ client: ControllerClient) async -> String {
-    guard config.map.number > 0, let before = try? await client.query(config.map.number - 1) else { return "" }
-    return config.map.changes(since: before.map).compactMap { change in
+    await changes(in: config, client).compactMap { change in
         guard case .shards(let shards, .goesBack(let gid)) = change else { return nil }
         return "shards \(shards.map(\.description).joined(separator: ", ")): back at group \(gid) as they were frozen "
             + "there, or empty if its log says that it had removed them"
     }.joined(separator: "; ")
+}
+
+/// What has made this version of the map; nothing, if the one before can't be had.
+func changes(in config: HeldMap, _ client: ControllerClient) async -> [MapChange] {
+    guard config.map.number > 0, let before = try? await client.query(config.map.number - 1) else { return [] }
+    return config.map.changes(since: before.map)
 }
 
 /// Says that moves wait, if they do.

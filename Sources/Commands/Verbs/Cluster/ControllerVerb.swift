@@ -4,6 +4,7 @@ import CommandSupport
 import Engines
 internal import Keyspace
 import Server
+internal import Sharding
 
 struct ControllerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -78,7 +79,8 @@ struct ControllerVerb: AsyncParsableCommand {
             discussion: """
                 With --abort the shard stays where it is: its source serves it further as soon as the move has ended, which \
                 takes no more than one of the two groups until the shard is frozen, and the target from then on. If the target \
-                is lost for good by then, --force-abort has the source serve again without it.
+                is lost for good by then, --force-abort has the source serve again without it. That is refused while a \
+                node of the target answers.
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var shard: ShardID
@@ -121,7 +123,14 @@ struct ControllerVerb: AsyncParsableCommand {
                 let back = forceAbort ? await setbacks(in: config, cluster.makeController()) : ""
                 guard back.isEmpty else { return back }
                 guard let move = config.map.row(shard)?.move else { return "shard \(shard): it stays where it is" }
-                return "shard \(shard): the move to group \(move.to) is being aborted"
+                return switch move.phase {
+                case .aborting: "shard \(shard): the move to group \(move.to) is being aborted"
+                case .rejected:
+                    "shard \(shard): the move to group \(move.to) ends once group \(move.from) answers; if that is lost, say "
+                        + "`controller give-up \(move.from)`"
+                case .moving, .collecting:
+                    "shard \(shard): that move has ended, and another one has begun, to group \(move.to)"
+                }
             }
         }
     }
@@ -135,7 +144,8 @@ struct ControllerVerb: AsyncParsableCommand {
                 before is gone. Restore the cluster from a backup (`snapshot restore`) to have the data again. This gives \
                 it up: every key of the group's shards is lost for good. What is on the move from the group ends where its \
                 newest copy is: at the target, if it has activated it, and else here, with nothing in it. What is \
-                on its way to the group stays with its source, as by `move --force-abort`.
+                on its way to the group stays with its source, as by `move --force-abort`. A group that won't be \
+                founded anew can `leave` afterwards.
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var gid: GroupID
@@ -155,7 +165,11 @@ struct ControllerVerb: AsyncParsableCommand {
                 let map = config.map
                 let own = map.shardIDs.filter { map[$0].gid == gid }
                 let undecided = own.filter { map[$0].move?.from == GroupID.none }
-                let lost = own.filter { map[$0].isBlank && map[$0].move == nil }
+                // Those of a group that leaves begin elsewhere at once.
+                let begun = await changes(in: config, cluster.makeController()).flatMap { change -> [ShardID] in
+                    if case .shards(let shards, .begins) = change { shards } else { [] }
+                }
+                let lost = Set(own.filter { map[$0].isBlank && map[$0].move == nil } + begun).sorted()
                 let named = [("lost", lost), ("lost unless their targets have them", undecided)].filter {
                     !$0.1.isEmpty
                 }

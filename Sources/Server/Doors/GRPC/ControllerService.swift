@@ -68,15 +68,22 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         }
         if !request.force {
             // Those that are in the map already have been asked.
-            let known = try await knownGroups()
+            let known = try await knownMap()?.groups ?? [:]
             try await node.check(groups.filter { Set($0.value) != Set(known[$0.key]?.addresses ?? []) })
         }
         return try await execute(.join(groups), request.requestID)
     }
 
-    private func knownGroups() async throws -> [GroupID: ShardMap.Group] {
+    private func knownMap() async throws -> ShardMap? {
         try await node.read(isUrgent: false) { [layout = node.layout] in
-            try ControllerMachine.map(number: nil, layout: layout, in: $0)?.groups ?? [:]
+            try ControllerMachine.map(number: nil, layout: layout, in: $0)
+        }
+    }
+
+    /// A retry gets what the request has got, whatever has come of that since.
+    private func hasAnswered(_ requestID: Data) async throws -> Bool {
+        try await node.read(isUrgent: false) { [layout = node.layout] in
+            try ControllerMachine.hasAnswered(requestID.array, layout: layout, in: $0)
         }
     }
 
@@ -105,7 +112,25 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
                 "by force, what the target of shard \(shard)'s move has acknowledged since it took the shard over is lost; "
                     + "set accept_loss with force, or neither")
         }
+        if request.force, try await !hasAnswered(request.requestID) { try await checkTargetIsLost(of: shard) }
         return try await execute(.abort(shard: shard, isForced: request.force), request.requestID)
+    }
+
+    /// Force would freeze what may be the only copy: if it is the source that is lost, or a command is repeated behind the move that
+    /// it was meant for.
+    private func checkTargetIsLost(of shard: ShardID) async throws {
+        guard let map = try await knownMap(), let move = map.row(shard)?.move, move.phase != .rejected,
+            let target = map.groups[move.to]
+        else { return }
+        let source = move.from == .none ? map[shard].gid : move.from
+        let ifSourceIsLost = "if the source is lost, say `controller give-up \(source)`"
+        try await node.checkIsLost(
+            move.to, target,
+            remedy: move.phase == .collecting ? ifSourceIsLost : "--abort ends the move, and " + ifSourceIsLost)
+        // Who doesn't answer is waited for.
+        guard try await knownMap()?.row(shard)?.move?.epoch == move.epoch else {
+            throw KvError(.failedPrecondition, "the move of shard \(shard) to group \(move.to) has ended meanwhile")
+        }
     }
 
     func reportMove(
@@ -136,10 +161,10 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
 
     func giveUp(request: Flotilla_V1_GiveUpRequest, context: ServerContext) async throws -> Flotilla_V1_ConfigResponse {
         let gid = GroupID(request.gid)
-        let hasAnswered = try await node.read(isUrgent: false) { [layout = node.layout, id = request.requestID.array] in
-            try ControllerMachine.hasAnswered(id, layout: layout, in: $0)
+        if try await !hasAnswered(request.requestID), let group = try await knownMap()?.groups[gid] {
+            try await node.checkIsLost(
+                gid, group, remedy: "start its other nodes, or go on with one by `group recover`")
         }
-        if !hasAnswered, let group = try await knownGroups()[gid] { try await node.checkIsLost(gid, group) }
         return try await execute(.giveUp(gid), request.requestID)
     }
 
@@ -203,10 +228,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     func cluster(
         request: Flotilla_V1_ClusterRequest, context: ServerContext
     ) async throws -> Flotilla_V1_ClusterResponse {
-        let map = try await node.read(isUrgent: false) {
-            try ControllerMachine.map(number: nil, layout: node.layout, in: $0)
-        }
-        guard let map else {
+        guard let map = try await knownMap() else {
             throw KvError(
                 .unavailable, "the controller is not initialised yet", retryAfterMilliseconds: 100
             )

@@ -100,7 +100,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             question = .snapshot(for: life)
         case .shard(let shard):
             _ = try needMoves()
-            question = .shard(ShardEpoch(shard))
+            question = .shard(ShardEpoch(shard), isWhole: request.whole)
         case .copy(let copy): question = .copy(fromLeader: copy.fromLeader)
         case nil: throw KvError(.invalidArgument, "the request names nothing to export")
         }
@@ -109,7 +109,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             of: Party(
                 clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array),
             formats: request.formats,
-            openShard: { try await needMoves().source.openExport(of: $0, formats: request.formats) })
+            openShard: { try await needMoves().source.openExport(of: $0, isWhole: $1, formats: request.formats) })
         var export = Flotilla_V1_Export()
         export.id = offer.id
         export.header = Data(offer.header)
@@ -176,9 +176,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         request: Flotilla_V1_ShardChangesRequest, context: ServerContext
     ) async throws -> Flotilla_V1_ShardChangesPage {
         try node.check(Party(request.party))
-        let page = try await needMoves().source.changes(
-            of: ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch), after: request.after)
-        return page.wire(checksum: page.checksum)
+        let shard = ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch)
+        let page = try await needMoves().source.changes(of: shard, after: request.after)
+        return page.wire(checksum: page.checksum(of: shard, after: request.after))
     }
 
     func stageShard(

@@ -1,0 +1,24 @@
+public import RaftLog
+
+/// What was offered lately and didn't fit on this disk. A sender has read and written all of it before it can say how large it is, so
+/// nobody is asked for it again while it still wouldn't fit.
+public struct Shortages: Sendable {
+    /// Then it may have become smaller.
+    public static let memory: Milliseconds = 60_000
+
+    private var known: [(what: ExportQuestion, bytes: UInt64, until: Milliseconds)] = []
+
+    public init() {}
+
+    /// - Parameter bytes: the room that it would have taken.
+    public mutating func note(_ what: ExportQuestion, takes bytes: UInt64, now: Milliseconds) {
+        known.removeAll { $0.what == what || $0.until <= now }
+        known.append((what, bytes, now + Self.memory))
+    }
+
+    /// Why not to ask for it; `nil`: it may fit.
+    public func obstacle(to what: ExportQuestion, room: UInt64, now: Milliseconds) -> String? {
+        known.first { $0.what == what && $0.until > now && $0.bytes > room }
+            .map { "it took \($0.bytes >> 20) MiB when it was last offered, and \(room >> 20) MiB are free" }
+    }
+}
