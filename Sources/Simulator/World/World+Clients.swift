@@ -130,7 +130,11 @@ extension World {
                 .transact(KvTransaction(transaction.steps.map { KeyStep(Self.key(key), $0.action) }))
             }
         note(at: client.name, "#\(id) begins: \(history.describe(id))")
-        let patience = pick([300, 1_500, 5_000])
+        var patience: UInt64 = pick([300, 1_500, 5_000])
+        // A hot shard is asked more than it can answer. In the end nobody may still be asking.
+        if options.scenario == .hotShard {
+            patience = min(patience, options.healingTime / 4 + options.faultyTime - min(now, options.faultyTime))
+        }
         begin(
             id, kind,
             KvCall(.key(names(key)[0]), isWrite: !operation.isRead, end: time + .milliseconds(Int64(patience))), client)

@@ -64,10 +64,13 @@ extension World {
     }
 
     /// The same until whoever has begun to ask meanwhile has heard who serves the shard, has asked there, and is answered.
-    private static let wholeOutageMax: UInt64 = 400
+    private static let wholeOutageMax: UInt64 = 300
 
     func checkWait(of id: Int) throws {
-        guard let outage = lastOutage, outage.contains(history.operations[id].beganAt) else { return }
+        // A client with less patience takes the leader for silent, and asks all others first.
+        guard let outage = lastOutage, outage.contains(history.operations[id].beganAt),
+            knobs.attemptPatience > Self.outageMax
+        else { return }
         let sentence = "#\(id) ends \(now - outage.lowerBound) ms after its shard was frozen"
         note(nil, sentence)
         if now - outage.lowerBound > Self.wholeOutageMax { try violate("\(sentence), though nothing fails") }
