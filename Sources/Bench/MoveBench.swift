@@ -39,6 +39,9 @@ public struct MoveBench: Sendable {
         public var writeGapBefore: Double?
         /// Operations a second on other shards while it moved, as a part of those before.
         public var others: Double?
+        /// The same as numbers: while it moved, and in the pause before.
+        public var othersPerSecond: Double
+        public var othersPerSecondBefore: Double
         /// The slowest in a hundred of these, as a part of what it took before.
         public var othersP99: Double?
     }
@@ -188,14 +191,15 @@ public struct MoveBench: Sendable {
         }
         let (other, before) = (seen[Kind.other.rawValue], quiet[Kind.other.rawValue])
         let writeGap = gap(.write, in: seen)
-        let rate = Double(before.count) / pauseSeconds
+        let (rate, rateBefore) = (Double(other.count) / (took / .seconds(1)), Double(before.count) / pauseSeconds)
         return Move(
             from: from, to: to, arrived: milliseconds(arrived ?? took), collected: milliseconds(took),
             writeGap: writeGap, readGap: gap(.read, in: seen),
             writeGapAt: writeGap == nil
                 ? nil : seen[Kind.write.rawValue].longestEnd.map { milliseconds($0 - start) },
             writeGapBefore: gap(.write, in: quiet),
-            others: rate > 0 ? Double(other.count) / (took / .seconds(1)) / rate : nil,
+            others: rateBefore > 0 ? rate / rateBefore : nil, othersPerSecond: rate,
+            othersPerSecondBefore: rateBefore,
             othersP99: before.p99 > 0 && other.count > 0 ? other.p99 / before.p99 : nil)
     }
 

@@ -12,7 +12,13 @@ extension GroupMachine {
             return .outOfStep("the cluster has \(self.shardCount ?? 0) shards, not \(shardCount)")
         }
         guard shard.shard.index < shardCount else { return Self.outOfRange(shard, shardCount) }
-        guard shards[shard.shard]?.isGone(before: shard.epoch) ?? true || plant == .adoptsTwice else { return .stepped }
+        let before = shards[shard.shard]
+        guard before?.beginsAnew(under: shard.epoch) ?? true || plant == .adoptsTwice else { return .stepped }
+        if case .frozen? = before?.state, plant != .adoptsTwice {
+            context.unmapFamily(ShardRecord.family(shard.shard))
+            context.unmapFamily(ChangeRows.family(shard.shard))
+            forgetSessions(of: shard.shard)
+        }
         setRecord(shard.shard, ShardRecord(state: .serving, epoch: shard.epoch))
         return .stepped
     }

@@ -20,6 +20,15 @@ public struct FrozenShard: Sendable, Equatable {
     }
 }
 
+/// What it takes to activate a shard, besides its rows.
+public struct FreezePoint: Sendable, Equatable {
+    /// As `FrozenShard` has them.
+    public var logTime: Milliseconds
+    public var version: UInt64
+
+    public init(logTime: Milliseconds, version: UInt64) { (self.logTime, self.version) = (logTime, version) }
+}
+
 /// All that has changed in a frozen shard after an index: it travels with what is said of the freeze, so that no member need
 /// ask for it while nobody serves the shard.
 public struct LastChanges: Sendable, Equatable {
@@ -83,6 +92,8 @@ public struct StageOrder: Sendable, Equatable {
     public var addresses: [String]
     /// What is left, if the source has said so.
     public var last: LastChanges?
+    /// To be noted with a copy that is all that was frozen, as long as the move isn't decided.
+    public var freeze: FreezePoint?
 
     public init(
         shard: ShardEpoch, goal: Goal, source: Party, addresses: [String], last: LastChanges? = nil

@@ -42,8 +42,15 @@ public struct ShardRecord: Sendable, Equatable {
         state == .serving && gid != .none && gid != own && epoch > self.epoch
     }
 
-    /// Nothing of the shard is here, since a move under an earlier epoch.
-    func isGone(before epoch: UInt64) -> Bool { state == .gone && self.epoch < epoch }
+    /// Whether a shard that begins empty under this epoch does so here: nothing of it is left, or only a copy that was overruled. That
+    /// was never prepared for the epoch of its freeze, unlike one that force gives back to its source.
+    func beginsAnew(under epoch: UInt64) -> Bool {
+        switch state {
+        case .serving: false
+        case .frozen(_, let earlier): tracking?.epoch != earlier && earlier < epoch && epoch - earlier > 1
+        case .gone: self.epoch < epoch
+        }
+    }
 
     /// Whether a copy that arrives under this epoch takes the place of what is here. A copy that is frozen for an earlier
     /// move was overruled: another group has served the shard since, or it couldn't come back.

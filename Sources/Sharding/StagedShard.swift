@@ -10,6 +10,8 @@ public struct StagedShard: Sendable, Equatable {
     public var sessions: Int
     /// It has what the source had applied up to here; 0 in a copy of a shard whose changes were not noted.
     public var through: LogIndex
+    /// It is all that its source has frozen: whoever leads can have it activated without that group (decision 0061).
+    public var freeze: FreezePoint?
 
     public init(hashes: ShardHashes, sessions: Int, through: LogIndex = 0) {
         self.hashes = hashes
@@ -54,7 +56,11 @@ public struct StagedShard: Sendable, Equatable {
         var writer = ByteWriter()
         hashes.encode(to: &writer)
         writer.varint(sessions)
-        if through > 0 { writer.varint(through) }
+        if through > 0 || freeze != nil { writer.varint(through) }
+        if let freeze {
+            writer.varint(freeze.logTime)
+            writer.varint(freeze.version)
+        }
         return writer.bytes
     }
 
@@ -65,7 +71,8 @@ public struct StagedShard: Sendable, Equatable {
         through = 0
         if !reader.isAtEnd {
             through = try reader.varint()
-            if through == 0 { throw CodingError("staged shard") }
+            if !reader.isAtEnd { freeze = FreezePoint(logTime: try reader.varint(), version: try reader.varint()) }
+            if through == 0, freeze == nil { throw CodingError("staged shard") }
         }
         try reader.finish()
     }

@@ -200,6 +200,43 @@ def a_shard_of_a_lost_group_ends_where_its_newest_copy_is(engine):
         back_up(cluster)
 
 
+@check()
+def what_is_staged_in_full_arrives_without_its_source_after_a_restart(engine):
+    with Cluster(engine, shards=1).up() as cluster:
+        all_at(cluster, 100)
+        hold_activations(cluster, 101, 60000)
+        keys = {f"key{number}": f"value{number}" for number in range(60)}
+        cluster.put_many(list(keys.items()))
+        cluster.move(0, 101)
+        staged(cluster, 0, 101)
+        lose(cluster, 100)
+        for node in cluster.group(101):
+            node.kill()
+        for node in cluster.group(101):
+            node.start()
+        wait_for("the shard, without an operator", lambda: cluster.query()["shards"] == [101], 20)
+        require(cluster.contents() == keys, "contents differ")
+        out = cluster.run("controller", "give-up", "100", "--lose-data").decode()
+        require("lost" not in out and cluster.query()["moves"] == [], out)
+
+
+@check(["rocksdb"])
+def a_frozen_shard_waits_for_no_other_shards_copy(engine):
+    with Cluster(engine, shards=5).up() as cluster:
+        all_at(cluster, 100)
+        hold_activations(cluster, 101, 60000)
+        cluster.put_many([(f"key{number}", "value") for number in range(60)])
+        cluster.move(4, 101)
+        staged(cluster, 4, 101)
+        for node in cluster.group(101):
+            node.kill()
+        for shard in range(4):
+            cluster.move(shard, 101)
+        for node in cluster.group(101):
+            node.start({"FLOTILLA_FAILPOINTS": "before-fetch=60000"})
+        wait_for("the frozen shard", lambda: cluster.query()["shards"] == [100, 100, 100, 100, 101], 20)
+
+
 @check(["rocksdb"])
 def a_target_that_is_there_is_not_overruled_by_force(engine):
     with Cluster(engine, shards=2).up({"FLOTILLA_FAILPOINTS": "before-collect=60000"}) as cluster:

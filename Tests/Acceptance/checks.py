@@ -368,6 +368,10 @@ def the_simulator_repeats_itself_and_finds_planted_bugs(engine):
         shrink = "--shrink" if plant == "wiped-disk-votes" else "--no-shrink"
         done = subprocess.run([program, "--seeds", "1..100", "--plant", plant, shrink], capture_output=True, timeout=120)
         require(done.returncode == 1, f"the planted bug {plant} was not found")
+    # It ends its process, which the unit tests can't bear. About one seed in a hundred finds it.
+    done = subprocess.run([program, "--seeds", "1..600", "--plant", "goes-back-for-old-tries", "--own-reason", "--no-shrink", "--jobs", "2"],
+                          capture_output=True, timeout=400)
+    require(done.returncode == 1, "the planted bug goes-back-for-old-tries was not found")
 
 
 @check(["rocksdb"])

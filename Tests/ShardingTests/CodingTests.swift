@@ -99,6 +99,9 @@ import Testing
         }
         let staged = StagedShard(hashes: Self.hashes, sessions: 4)
         #expect(try StagedShard(encoded: staged.encoded) == staged)
+        var whole = staged
+        whole.freeze = FreezePoint(logTime: 7, version: 9)
+        #expect(try StagedShard(encoded: whole.encoded) == whole)
         refusesDamage(staged.encoded) { bytes throws(CodingError) in _ = try StagedShard(encoded: bytes) }
         for decision in [ShardDecision.activated(Self.hashes), .rejected] {
             #expect(try ShardDecision(encoded: decision.encoded) == decision)

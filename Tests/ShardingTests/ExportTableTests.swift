@@ -67,6 +67,29 @@ import Testing
         #expect(table.open(portable, as: 2, now: 0) == .make)
     }
 
+    @Test func aSlowMemberKeepsNoMoveFromItsCopy() {
+        var table = ExportTable()
+        func subject(_ number: Int, isFrozen: Bool = false, isWhole: Bool = false) -> ExportTable.Subject {
+            .init(
+                shard: ShardEpoch(shard: ShardID(UInt32(number)), epoch: 2), formats: ["a"], isFrozen: isFrozen,
+                isWhole: isWhole)
+        }
+        for number in 1...ExportTable.openMax {
+            #expect(table.open(subject(number, isFrozen: true), as: UInt64(number), now: 0) == .make)
+        }
+        #expect(table.open(subject(100, isFrozen: true), as: 100, now: 0) == .full)
+        #expect(table.open(subject(100, isFrozen: true, isWhole: true), as: 100, now: 0) == .make)
+        // The others are done with each of these.
+        for number in ExportTable.openMax + 1..<ExportTable.shardsMax {
+            #expect(table.open(subject(number), as: UInt64(number), now: 0) == .make)
+            #expect(table.open(subject(number), as: 0, now: 0) == .wait(UInt64(number)))
+            table.made(UInt64(number), now: 0)
+            #expect(table.close(UInt64(number)) == false)
+        }
+        #expect(table.open(subject(101), as: 101, now: 0) == .full, "files are bounded all the same")
+        #expect(table.open(nil, as: 101, now: 0) == .make)
+    }
+
     @Test func whatIsKeptWaitsForEachMemberThatIsAwayAndTakesNobodysPlace() {
         var table = ExportTable()
         let isKept = table.keep(subject.shard, as: 100, for: 2, bytes: 10, free: 40, now: 0)

@@ -350,6 +350,22 @@ import Testing
         StageOrder(shard: shard, goal: goal, source: Party(clusterID: [1], gid: 1, identity: []), addresses: ["a"])
     }
 
+    @Test func aCopyIsNotedAsAllOnlyWhileItIsWhatWasFrozen() {
+        var desk = TargetDesk()
+        var order = StageOrder(
+            shard: shard, goal: .all(hashes), source: Party(clusterID: [], gid: 1, identity: []), addresses: [])
+        order.freeze = FreezePoint(logTime: 7, version: 40)
+        var call = StageCall(order)
+        let (none, whole) = (ShardChanges(through: 9, isAll: true, isFrozen: true), copy(hashes, through: 9))
+        #expect(call.noted(copy(others, through: 9), with: none).freeze == nil)
+        #expect(call.heard(.staged(whole), &desk) == .take(none, into: whole))
+        let noted = call.noted(whole, with: none)
+        #expect(noted.freeze == order.freeze && call.heard(.staged(noted), &desk) == .staged)
+        (order.goal, order.freeze) = (.through(10), nil)
+        let late = ShardChanges(rows: [.init(key: [2], value: [])], through: 10, isAll: false, isFrozen: false)
+        #expect(StageCall(order).noted(noted, with: late).freeze == nil)
+    }
+
     private func copy(_ hashes: ShardHashes, through: LogIndex) -> StagedShard {
         StagedShard(hashes: hashes, sessions: 0, through: through)
     }

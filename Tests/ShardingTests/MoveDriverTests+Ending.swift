@@ -249,6 +249,19 @@ extension MoveDriverTests {
     }
 
     /// What is staged goes once the log has decided: an entry that maps it may be there by then.
+    @Test(arguments: [true, false]) func aShardThatWasLostIsNotMadeOfAnOverruledCopy(isOverruled: Bool) throws {
+        var bench = Bench(Self.leader())
+        var map = Self.map(moves: 0)
+        map[0] = .init(gid: Self.own, epoch: 6, isBlank: true)
+        try bench.give(map)
+        var record = ShardRecord(state: .frozen(to: 1, epoch: 3), epoch: 2)
+        if !isOverruled { record.tracking = ShardTracking(epoch: 3, target: 1) }
+        try bench.answer(.records([0: record])) { $0 == .records }
+        let anew = ShardEpoch(shard: 0, epoch: 6)
+        let commands = bench.asks.compactMap { if case .command(let command) = $0.question { command } else { nil } }
+        #expect(commands == [isOverruled ? .adopt(anew, shardCount: 8) : .thaw(anew)])
+    }
+
     @Test func whatIsStagedForAMoveThatTheMapHasNoMoreIsRejectedByTheLog() throws {
         var bench = Bench(Self.leader())
         var map = Self.map(8, moves: 0)

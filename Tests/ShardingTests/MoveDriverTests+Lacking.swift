@@ -46,6 +46,25 @@ extension MoveDriverTests {
         #expect(bench.now - began == (isForGood ? 1_000 : 11_000))
     }
 
+    @Test func aSourceHasItsTimeHoweverLongItHasBeenGivingTheShard() throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        bench.driver.observe(lacking())
+        bench.asks = []
+        bench.pump()
+        try bench.answer(.leader("a1"), where: isLeader)
+        try bench.answer(.frozen(FrozenShard(hashes: hashes, logTime: 9), by: "a2"), where: isFreeze)
+        bench.pass(50_000)
+        try bench.answer(.failed(.init("it has gone"))) { if case .fetch = $0 { true } else { false } }
+        for _ in 0..<10 {
+            try bench.answer(.failed(.init("none")), where: isKept)
+            bench.pass(500)
+            try bench.answer(.leader(nil), where: isLeader)
+            try bench.answer(.failed(.init("no")), where: isFreeze)
+        }
+        #expect(bench.count { $0 == snapshot(3) } == 0)
+    }
+
     func isKept(_ question: MoveQuestion) -> Bool {
         if case .fetch(let order) = question { order.goal == .kept && order.source.gid == Self.own } else { false }
     }

@@ -199,7 +199,10 @@ extension MoveDriverTests {
                 try bench.answer(.staged(isActivated: false)) { isStage($0, of: 3) }
             }
         }
-        #expect(bench.count(where: isCollect) == 8)
+        for left in (1...8).reversed() {
+            #expect(bench.count(where: isCollect) == min(left, 4), "each reads a whole shard")
+            try bench.answer(.done, where: isCollect)
+        }
     }
 
     /// The first move that has begun, until a quorum serves its shard.

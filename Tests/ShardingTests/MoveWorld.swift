@@ -68,9 +68,12 @@ final class MoveWorld {
             return outcome.replies.first?.reply
         }
 
-        func stage(_ shard: ShardEpoch, _ rows: [(key: [UInt8], value: [UInt8])], through: LogIndex) throws {
+        func stage(
+            _ shard: ShardEpoch, _ rows: [(key: [UInt8], value: [UInt8])], through: LogIndex, freeze: FreezePoint? = nil
+        ) throws {
             var batch = WriteBatch()
-            let copy = StagedShard(hashes: MoveWorld.hashes(rows), sessions: 0, through: through)
+            var copy = StagedShard(hashes: MoveWorld.hashes(rows), sessions: 0, through: through)
+            copy.freeze = freeze
             var staged = StagedFamily(family: nil, note: copy.encoded)
             if !rows.isEmpty {
                 let family = try families.take()
@@ -286,11 +289,11 @@ final class MoveWorld {
         case .records:
             guard group.leader === replica else { return try answer(unled) }
             try catchUp(replica, group)
-            try answer(.records(try replica.reader.records()))
+            try answer(MoveAnswer(recordsIn: replica.reader))
         case .decision(let shard):
             guard group.leader === replica else { return try answer(unled) }
             try catchUp(replica, group)
-            try answer(.decision(try replica.reader.decision(shard)))
+            try answer(MoveAnswer(decisionOf: shard, in: replica.reader))
         case .command(let command):
             switch try propose(command, replica, group) {
             case .stepped?: try answer(.done)
@@ -483,7 +486,8 @@ final class MoveWorld {
     private func take(_ page: ShardChanges, into copy: StagedShard, _ call: StageCall, _ member: Replica) throws {
         let rows = try rows(of: call.order.shard, at: member)
         guard Self.hashes(rows) == copy.hashes else { throw Broken.rule("a copy isn't what is noted of it") }
-        try member.stage(call.order.shard, rows, through: call.noted(copy, with: page).through)
+        let noted = call.noted(copy, with: page)
+        try member.stage(call.order.shard, rows, through: noted.through, freeze: noted.freeze)
     }
 
     /// What is staged.

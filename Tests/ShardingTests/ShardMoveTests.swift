@@ -119,6 +119,15 @@ import Testing
         #expect(try second.write(Self.keys[1], .put(value: [])) == .key(.put))
     }
 
+    @Test(arguments: [true, false]) func onlyAnOverruledCopyGivesWayToAnEmptyShard(isOverruled: Bool) throws {
+        let (group, last) = (try source(), ShardEpoch(shard: Self.shard, epoch: 3))
+        let hashes = try group.reader.hashes(Self.shard)
+        if !isOverruled { try group.run(.prepare(last, to: 2)) }
+        try group.run(.freeze(last, to: 2))
+        try group.run(.adopt(ShardEpoch(shard: Self.shard, epoch: 5), shardCount: 4))
+        #expect(try group.reader.hashes(Self.shard) == (isOverruled ? ShardHashes() : hashes))
+    }
+
     @Test func anEmptyShardMovesToo() throws {
         let (source, target) = (try Bench.group(1), try target())
         try move(source, target, epoch)

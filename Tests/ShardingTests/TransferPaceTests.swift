@@ -114,6 +114,7 @@ extension TransferPaceTests {
     @Test func changesCountTowardsTheLimit() {
         var (limited, free) = (TransferPace(limit: 1_000), TransferPace())
         #expect(limited.carry(changes: 500, now: 1) == 499 && limited.carry(500, now: 1) == 999)
+        #expect(limited.carry(changes: 9_000, now: 1) == 1_000 && limited.carry(0, now: 1) == 9_999)
         #expect(free.carry(changes: 1 << 30, now: 1) == 0)
     }
 }

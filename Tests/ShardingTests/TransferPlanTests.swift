@@ -223,6 +223,8 @@ import Testing
         let offer = Self.offer(1, [("a", 600)])
         var roomier = plan
         #expect(Self.failure(roomier.opened(offer, turn: 1, room: 600, now: 1)) == nil, "another form may fit")
+        _ = roomier.opened(Self.offer(2, [("a", 100)]), turn: 2, room: 600, now: 1)
+        #expect(roomier.roomLacked == nil, "and is asked for again if it breaks off")
         #expect(Self.failure(plan.opened(offer, turn: 1, room: 599, now: 1)) != nil)
         let (what, other) = (
             ExportQuestion.shard(ShardEpoch(shard: 1, epoch: 2), isWhole: false), ExportQuestion.copy(fromLeader: true)
@@ -233,6 +235,13 @@ import Testing
         #expect(shortages.obstacle(to: what, room: 1_200, now: 2) == nil)
         #expect(shortages.obstacle(to: other, room: 0, now: 2) == nil)
         #expect(shortages.obstacle(to: what, room: 0, now: 1 + Shortages.memory) == nil, "it may be smaller by now")
+    }
+
+    @Test(arguments: [true, false]) func aSourceWithAllItsExportsTakenIsWaitedFor(isBusy: Bool) {
+        var plan = Self.plan([Self.one, "127.0.0.1:99"])
+        _ = plan.begin(now: 0)
+        _ = plan.notOpened("not now", isBusy: isBusy, turn: 1, now: 1)
+        #expect(Self.failure(plan.notOpened("down", turn: 2, now: 2)) != nil && plan.wasTurnedAway == isBusy)
     }
 
     @Test func moreThanWasAnnouncedIsNotTaken() throws {

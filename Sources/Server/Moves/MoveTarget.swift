@@ -34,12 +34,6 @@ final class MoveTarget: Sendable {
         }
     }
 
-    /// What this group's log has decided of a move.
-    func decision(_ shard: ShardEpoch) async throws -> ShardDecision? {
-        let layout = node.layout
-        return try await node.read { try GroupReader(layout, in: $0).decision(shard) }
-    }
-
     private func known(_ shard: ShardEpoch) async throws -> StageCall.Known {
         let node = node
         return try await offload {
@@ -154,6 +148,7 @@ final class MoveTarget: Sendable {
                 space: node.space, progress: progress)
             do { return (try await node.run(fetch), holder.party.gid) } catch let obstacle as MoveObstacle {
                 if obstacle.lacksRoom { throw obstacle }
+                if obstacle.isBusy { throw KvError(.busy, obstacle.text, retryAfterMilliseconds: 500) }
                 first = first ?? obstacle
             }
         }

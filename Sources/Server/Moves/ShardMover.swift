@@ -91,8 +91,10 @@ final class ShardMover: Sendable {
         case .map(let number): return .map(try await controllers.config(newerThan: number))
         case .records:
             let layout = node.layout
-            return .records(try await node.read { try GroupReader(layout, in: $0).records() })
-        case .decision(let shard): return .decision(try await target.decision(shard))
+            return try await node.read { try MoveAnswer(recordsIn: GroupReader(layout, in: $0)) }
+        case .decision(let shard):
+            let layout = node.layout
+            return try await node.read { try MoveAnswer(decisionOf: shard, in: GroupReader(layout, in: $0)) }
         case .command(let command):
             if case .activate = command { await Failpoint.reach("before-activate") }
             return try await propose(command)

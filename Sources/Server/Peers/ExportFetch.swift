@@ -53,7 +53,7 @@ final class ExportFetch: Sendable {
 
     private enum Input: Sendable {
         case opened(TransferPlan.Offer, turn: UInt64)
-        case notOpened(String, turn: UInt64)
+        case notOpened(String, isBusy: Bool, turn: UInt64)
         case ended(turn: UInt64)
         case broke(String, isForgotten: Bool, turn: UInt64)
         case probed(Bool, address: String)
@@ -120,9 +120,9 @@ final class ExportFetch: Sendable {
                     let (room, spared, address) = state.withLock { ($0.promise, $0.plan.spared, $0.plan.address) }
                     return Fetched(header: header, manifests: manifests, room: room, spared: spared, address: address)
                 case .failed(let sentence):
-                    let lacked = state.withLock { $0.plan.roomLacked }
+                    let (lacked, isBusy) = state.withLock { ($0.plan.roomLacked, $0.plan.wasTurnedAway) }
                     if let lacked { space.noteShortage(of: order.what, taking: lacked) }
-                    throw MoveObstacle(text: sentence, lacksRoom: lacked != nil || !space.hasRoom)
+                    throw MoveObstacle(text: sentence, lacksRoom: lacked != nil || !space.hasRoom, isBusy: isBusy)
                 case .arrange(let families, let keeping): try arrange(families, keeping)
                 default: carryOut(step)
                 }
@@ -147,7 +147,8 @@ final class ExportFetch: Sendable {
                 }
                 state.promise = promise
                 return steps
-            case .notOpened(let reason, let turn): return state.plan.notOpened(reason, turn: turn, now: now)
+            case .notOpened(let reason, let isBusy, let turn):
+                return state.plan.notOpened(reason, isBusy: isBusy, turn: turn, now: now)
             case .ended(let turn): return state.plan.ended(turn: turn, now: now)
             case .broke(let reason, let isForgotten, let turn):
                 return state.plan.broke(reason, isForgotten: isForgotten, turn: turn, now: now)
@@ -176,9 +177,9 @@ final class ExportFetch: Sendable {
     private func begin(_ turn: UInt64, _ body: @escaping @Sendable (ExportFetch) async throws -> Input) {
         let task = Task {
             do { post.yield(try await body(self)) } catch {
-                let isForgotten = KvError(carriedBy: error)?.code == .notFound
-                post.yield(.broke(reason(of: error), isForgotten: isForgotten, turn: turn))
-                post.yield(.notOpened(reason(of: error), turn: turn))
+                let code = KvError(carriedBy: error)?.code
+                post.yield(.broke(reason(of: error), isForgotten: code == .notFound, turn: turn))
+                post.yield(.notOpened(reason(of: error), isBusy: code == .busy, turn: turn))
             }
             state.withLock { _ = $0.tasks.removeValue(forKey: turn) }
         }

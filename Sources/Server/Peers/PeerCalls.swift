@@ -216,6 +216,9 @@ struct PeerCalls: Sendable {
             request.userHash = hashes.user.description
             request.sessionHash = hashes.session.description
         }
+        if let freeze = order.freeze {
+            (request.freeze.logTime, request.freeze.version) = (freeze.logTime, freeze.version)
+        }
         if let last = order.last {
             (request.changes, request.changesAfter) = (last.page.wire(checksum: last.checksum), last.after)
         }
@@ -257,6 +260,8 @@ struct MoveObstacle: Error, CustomStringConvertible {
     var text: String
     /// It is this node's disk, whoever is asked.
     var lacksRoom = false
+    /// Somebody may give it once others have had their turn.
+    var isBusy = false
     var description: String { text }
 }
 

@@ -1,13 +1,16 @@
 internal import RaftLog
 
-/// When a copy is as good as complete, and how far writers are slowed at most.
+/// How many copies are made at once, when one is as good as complete, and how far writers are slowed at most.
 public struct CopyLimits: Sendable, Equatable {
+    /// From one source: its shards wait for each other, so that few are frozen at a time. Other sources' don't.
+    public var movesAtOnce: Int
     /// With so many bytes to follow a shard is frozen.
     public var bytesLeftMax: UInt64
     /// Writers are never slowed further than to this in a round.
     public var bytesAllowedMin: UInt64
 
-    public init(bytesLeftMax: UInt64 = 256 << 10, bytesAllowedMin: UInt64 = 128 << 10) {
+    public init(bytesLeftMax: UInt64 = 256 << 10, bytesAllowedMin: UInt64 = 128 << 10, movesAtOnce: Int = 4) {
+        self.movesAtOnce = movesAtOnce
         self.bytesLeftMax = bytesLeftMax
         self.bytesAllowedMin = bytesAllowedMin
     }

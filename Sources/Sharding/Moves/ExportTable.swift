@@ -11,8 +11,10 @@ public import RaftLog
 /// An export is files on a disk, so their number is bounded; one that is the same for all is made once. Its number comes
 /// from the caller, who draws it: whoever knows it may read.
 public struct ExportTable: Sendable {
-    /// Exports that are open or being made: so many of shards, and so many of the whole group.
+    /// No export is begun while so many for the same purpose are open or being made.
     public static let openMax = 8
+    /// Nor one of a shard while there are so many of shards, with those that only laggards still read.
+    public static let shardsMax = 64
     /// One that nobody has read for so long goes.
     public static let idleMax: Milliseconds = 60_000
     /// What is kept for members that are away (decision 0046): for how long, how many, and how many times their bytes must be free.
@@ -52,7 +54,17 @@ public struct ExportTable: Sendable {
         case full
     }
 
+    /// They are counted apart: moves keep no follower from its snapshot, and a slow member no move from its copy.
+    private enum Purpose {
+        case snapshot, firstCopy, keeping, laggard
+
+        init(_ subject: Subject?) {
+            self = subject.map { $0.isWhole ? .keeping : $0.isFrozen ? .laggard : .firstCopy } ?? .snapshot
+        }
+    }
+
     private struct Export {
+        var purpose: Purpose?
         /// With the forms that all its holders know. It is made in the first.
         var subject: Subject?
         var changesUntil: Milliseconds = 0
@@ -99,10 +111,11 @@ public struct ExportTable: Sendable {
             exports[shared]?.usedAt = now
             return export.isMade ? .ready(shared) : .wait(shared)
         }
-        // Moves keep no follower from its snapshot.
-        let alike = exports.values.count { $0.kept == nil && ($0.subject == nil) == (subject == nil) }
-        guard alike < Self.openMax, exports[number] == nil else { return .full }
-        exports[number] = Export(subject: subject, changesUntil: now + Self.changingMax, usedAt: now)
+        let purpose = Purpose(subject)
+        guard exports.values.count(where: { $0.purpose == purpose }) < Self.openMax, exports[number] == nil,
+            subject == nil || exports.values.count(where: { $0.subject != nil }) < Self.shardsMax
+        else { return .full }
+        exports[number] = Export(purpose: purpose, subject: subject, changesUntil: now + Self.changingMax, usedAt: now)
         return .make
     }
 
@@ -171,6 +184,7 @@ public struct ExportTable: Sendable {
     public mutating func close(_ number: UInt64) -> Bool {
         guard let export = exports[number], export.isMade else { return false }
         exports[number]?.holders -= 1
+        if export.purpose == .firstCopy { exports[number]?.purpose = .laggard }
         guard export.holders == 1, export.kept == nil else { return false }
         exports[number] = nil
         return true

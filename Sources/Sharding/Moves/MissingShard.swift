@@ -14,10 +14,10 @@ struct MissingShard: Sendable {
     private let own: Party
     /// How often the own group was asked for the files, in this try and in earlier ones.
     private var fellowTries: Int
-    /// Of the first try.
-    private let since: Milliseconds
+    /// When the source first failed, in this try and in earlier ones.
+    private var failsSince: Milliseconds?
     /// The source may still give it: no try counts, and no snapshot is asked for.
-    private var awaitsSource: Bool
+    private var awaitsSource = false
 
     /// For a source that elects, or has as many exports as it may.
     private static let sourcePatience: Milliseconds = 10_000
@@ -38,14 +38,13 @@ struct MissingShard: Sendable {
     ///   - earlier: the last try, for whichever shard.
     init(
         _ shard: ShardEpoch, from source: SourceGroup?, to own: Party, _ standing: MoveDriver.Standing,
-        after earlier: MissingShard?, now: Milliseconds
+        after earlier: MissingShard?
     ) {
         self.shard = shard
         self.source = source
         self.own = own
         let earlier = earlier?.shard == shard ? earlier : nil
-        (fellowTries, since) = (earlier?.fellowTries ?? 0, earlier?.since ?? now)
-        awaitsSource = source != nil && now < since + Self.sourcePatience
+        (fellowTries, failsSince) = (earlier?.fellowTries ?? 0, earlier?.failsSince)
         term = standing.term
         // The members known here are those before the entry that waits: all of them may have left since. Whoever brings the
         // log to this replica is the leader of those who are there now, wherever it is. The others are asked too: with a
@@ -64,7 +63,7 @@ struct MissingShard: Sendable {
         return .ask(.leader(of: source.party.gid, at: source.addresses), nil)
     }
 
-    mutating func heard(_ answer: MoveAnswer) -> Step {
+    mutating func heard(_ answer: MoveAnswer, now: Milliseconds) -> Step {
         switch (phase, answer) {
         case (.findingSource, .leader(let leader)):
             guard var source else { return askFellows(nil) }
@@ -93,7 +92,8 @@ struct MissingShard: Sendable {
             return .over(nil)
         case (.copying(let id), _): return copy(.noSnapshot(id, answer.failure))
         default:
-            if answer.failure.isForGood { awaitsSource = false }
+            let since = failsSince ?? now
+            (failsSince, awaitsSource) = (since, !answer.failure.isForGood && now < since + Self.sourcePatience)
             return askFellows(source.map { .notAtSource(shard, $0.party.gid, answer.failure) })
         }
     }

@@ -16,15 +16,12 @@ public import RaftLog
 /// Invariants, of which the tests keep an eye:
 /// - `activate` is proposed only after a quorum of voters of one membership has said that it has staged the shard.
 /// - `collect` is asked for only after the log was read and has decided; for an activation after a quorum has applied it.
-/// - Of one shard and epoch one try is under way; of one source at most `movesAtOnce` that aren't served here yet.
+/// - Of one shard and epoch one try is under way. Of one source only so many shards are copied, and so many collected
+///   (`MovePlaces`); what is frozen, decided or to be ended waits for neither.
 public struct MoveDriver: Sendable {
-    /// From one source: its shards wait for each other, so that few are frozen at a time. Other sources' don't.
-    public static let movesAtOnce = 4
-
     /// Commands that adopt shards, before their answers are awaited.
     private static let adoptionsAtOnce = 256
     private static let restAfterFailure: Milliseconds = 500
-    private static let refusedRestMax: Milliseconds = 10_000
     private static let mapRest: Milliseconds = 200
     private static let foreignRest: Milliseconds = 10_000
     private static let recordsRest: Milliseconds = 100
@@ -66,17 +63,14 @@ public struct MoveDriver: Sendable {
     private var moves: [ShardEpoch: (move: ShardMove, attempt: UInt64)] = [:]
     /// Than when the moves were last woken: one may wait for somebody who has gone.
     private var hasOtherMembers = false
-    /// Moves that failed lately, and when to try again.
-    private var resting: [ShardEpoch: Milliseconds] = [:]
+    private var tries = MoveTries()
+    /// The log has said in this term which moves earlier leaders have begun.
+    private var hasInherited = false
     /// The map's moves out of this group that may still arrive.
     private var outward: [(shard: ShardID, move: ShardMap.Move)] = []
     /// Since when the map has had them.
     private var outwardSince: [ShardEpoch: Milliseconds] = [:]
     private var targets = TargetWatch(patience: Self.patienceDefault)
-    /// Moves into this group that have failed and come no further, and since when.
-    private var failing: [ShardEpoch: Milliseconds] = [:]
-    /// Of which some try has brought a copy.
-    private var copied: Set<ShardEpoch> = []
     /// Staged here, or on their way here by an earlier map, and not decided.
     private var undecided: Set<ShardEpoch> = []
     /// The map of whose endings the controller was last told, and when to look again.
@@ -93,6 +87,8 @@ public struct MoveDriver: Sendable {
     private var timeHasPassed = false
     /// When to go on, as of the last `effects`.
     private var alarm: Milliseconds = 0
+    /// The tries of a term that is over, until `effects` tells the time.
+    private var cutShort: [ShardMove] = []
     package var limits = CopyLimits()
     /// How long a move may come no further before it is ended; `nil`: without end.
     public var patience: Milliseconds? {
@@ -129,7 +125,10 @@ public struct MoveDriver: Sendable {
         switch asked.owner {
         case .map: mapAnswered(answer, now)
         case .records:
-            if case .records(let found) = answer { records = found } else { recordsAt = now + Self.recordsRest }
+            guard case .records(let found, let begun) = answer else { return recordsAt = now + Self.recordsRest }
+            records = found
+            if !hasInherited { tries.inherit(begun) }
+            hasInherited = true
         case .upkeep:
             if answer != .done { upkeepFailed = true }
             guard !isAsked(.upkeep) else { return }
@@ -140,7 +139,7 @@ public struct MoveDriver: Sendable {
         case .group: groupReported(answer, to: asked.question, now)
         case .missing:
             if var missing {
-                let step = missing.heard(answer)
+                let step = missing.heard(answer, now: now)
                 self.missing = missing
                 take(step, now)
             }
@@ -169,6 +168,7 @@ public struct MoveDriver: Sendable {
 
     /// What follows from everything so far. `wakeAt` lies ahead afterwards.
     public mutating func effects(now: Milliseconds) -> Effects {
+        while let move = cutShort.popLast() { tries.wasCutShort(move, patience: patience, now: now) }
         for id in asked.filter({ $0.value.until <= now }).keys.sorted() {
             heard(.failed(MoveAnswer.Failure("no answer in time")), to: id, now: now)
         }
@@ -185,6 +185,7 @@ public struct MoveDriver: Sendable {
         }
         // Those that end make room for others of their source.
         wakeMoves(now)
+        beginCollecting(now)
         if standing.leads, let map { lead(map, now) }
         setAlarm(now)
         defer { effects = Effects() }
@@ -243,9 +244,7 @@ public struct MoveDriver: Sendable {
                 let shard = ShardEpoch(shard: shard, epoch: move.epoch)
                 return (shard, outwardSince[shard] ?? now)
             })
-        let arriving = Set(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) })
-        failing = failing.filter { arriving.contains($0.key) }
-        copied.formIntersection(arriving)
+        tries.keep(Set(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }))
         effects.map = next
         // What was read before the map came isn't judged by it.
         asked = asked.filter { $0.value.owner != .records }
@@ -257,10 +256,9 @@ public struct MoveDriver: Sendable {
     // MARK: - A leader
 
     private mutating func forgetLeadership() {
+        cutShort += moves.values.map(\.move)
         moves = [:]
-        resting = [:]
-        failing = [:]
-        copied = []
+        hasInherited = false
         records = nil
         recordsAt = 0
         upkeepFailed = false
@@ -315,7 +313,7 @@ public struct MoveDriver: Sendable {
         let given = map.shardIDs.lazy.filter { [own, plant] shard in
             guard map[shard].gid == own, map[shard].isBlank else { return false }
             guard let record = records[shard], plant != .adoptsTwice else { return true }
-            return record.isGone(before: map[shard].epoch) && plant != .staysGone
+            return record.beginsAnew(under: map[shard].epoch) && plant != .staysGone
         }
         for shard in given.prefix(Self.adoptionsAtOnce) {
             let epoch = ShardEpoch(shard: shard, epoch: map[shard].epoch)
@@ -383,25 +381,47 @@ public struct MoveDriver: Sendable {
 
     // MARK: - Moves
 
+    private func places(of gid: GroupID) -> MovePlaces {
+        MovePlaces(moves.values.lazy.map(\.move).filter { $0.from == gid }, limit: limits.movesAtOnce)
+    }
+
     private mutating func beginMoves(_ map: ShardMap, _ now: Milliseconds) {
-        resting = resting.filter { $0.value > now }
-        for (number, move) in homeward {
-            let shard = ShardEpoch(shard: number, epoch: move.epoch)
-            guard resting[shard] == nil, moves[shard] == nil, let source = source(of: move, map),
-                moves.values.count(where: { $0.move.from == move.from && !$0.move.keepsNobodyWaiting })
-                    < Self.movesAtOnce
-            else { continue }
+        let due = homeward.map { (shard: ShardEpoch(shard: $0.shard, epoch: $0.move.epoch), move: $0.move) }
+            .filter { moves[$0.shard] == nil && !tries.rests($0.shard, now: now) }
+        var places: [GroupID: MovePlaces] = [:]
+        // What has been begun comes first: its writes cost more until it is over.
+        for (shard, move) in due.filter({ tries.mayBeFrozen($0.shard) }) + due.filter({ !tries.mayBeFrozen($0.shard) })
+        {
+            let taken = places[move.from] ?? self.places(of: move.from)
+            places[move.from] = taken
             // What has arrived by the map's word isn't given back: if it is lacking here, the source's copy is all there is.
-            let isStuck =
-                move.phase == .moving
-                && patience.flatMap { patience in failing[shard].map { now >= $0 + patience } } ?? false
-            if isStuck, !move.phase.isEnding { effects.notes.append(.comesNoFurther(shard, from: move.from)) }
+            let isStuck = move.phase == .moving && tries.isStuck(shard, patience: patience)
+            let aim: ShardMove.Aim = move.phase.isEnding ? .abort : isStuck ? .giveUp : .arrive
+            guard taken.mayCopy || taken.mayLook && (aim != .arrive || tries.wantsLook(shard, now: now)),
+                let source = source(of: move, map)
+            else { continue }
             let begun = ShardMove(
-                shard, from: source, to: standing.id, shardCount: map.shardCount,
-                isEnding: move.phase.isEnding || isStuck, limits: limits, plant: plant, now: now)
+                shard, from: source, to: standing.id, shardCount: map.shardCount, aim: aim,
+                hasPlace: taken.mayCopy, limits: limits, plant: plant, now: now)
+            places[move.from]?.add(begun)
             lastID += 1
             moves[shard] = (begun, lastID)
             ask(begun.first, .move(shard, lastID), now)
+        }
+    }
+
+    private mutating func beginCollecting(_ now: Milliseconds) {
+        var full: Set<GroupID> = []
+        let queued = moves.filter(\.value.move.waitsToCollect).keys
+        for shard in queued.sorted(by: { ($0.shard, $0.epoch) < ($1.shard, $1.epoch) }) {
+            guard var running = moves[shard], !full.contains(running.move.from) else { continue }
+            guard places(of: running.move.from).mayCollect else {
+                full.insert(running.move.from)
+                continue
+            }
+            let step = running.move.beginCollecting(standing.membership)
+            moves[shard] = running
+            take(step, of: shard, now)
         }
     }
 
@@ -429,11 +449,11 @@ public struct MoveDriver: Sendable {
     private mutating func endMoves(_ map: ShardMap, _ now: Milliseconds) {
         for (number, move) in homeward where move.phase.isEnding {
             let shard = ShardEpoch(shard: number, epoch: move.epoch)
-            guard let running = moves[shard], !running.move.isEnding else { continue }
+            guard let running = moves[shard], running.move.aim != .abort else { continue }
             // What a source that was given up had may be here: then it is not for us to reject it.
             if move.from == .none, running.move.knowsFrozen { continue }
             moves[shard] = nil
-            resting[shard] = nil
+            tries.endRest(shard)
         }
         guard let records, !isAsked(.upkeep) else { return }
         let ending = unwanted(in: records, now)
@@ -480,6 +500,7 @@ public struct MoveDriver: Sendable {
             guard let row = map.row(number), row.gid == own else { continue }
             let shard = ShardEpoch(shard: number, epoch: row.epoch)
             switch record.state {
+            case _ where row.isBlank && record.beginsAnew(under: row.epoch): break
             // Also if the next move has begun: it can't be prepared before.
             case .frozen(_, let epoch) where epoch < row.epoch: commands.append(.thaw(shard))
             case _ where row.move != nil: break
@@ -534,17 +555,15 @@ public struct MoveDriver: Sendable {
         case .done(let hashes):
             if let hashes { effects.notes.append(.arrived(shard, from: move.from, hashes, move.times)) }
             moves[shard] = nil
-            // The map that no longer has it is on its way.
-            resting[shard] = now + Self.restAfterFailure
+            tries.succeeded(shard, now: now)
+        case .yields:
+            moves[shard] = nil
+            tries.yielded(shard, now: now)
         case .failed(let failure):
             effects.notes.append(.waits(shard, from: move.from, failure))
-            // The first try that has brought a copy wasn't in vain: the next one follows it, and has it from the beginning.
-            let hasComeFurther = move.times[.copied] != nil && copied.insert(shard).inserted
-            failing[shard] = hasComeFurther ? now : failing[shard] ?? now
+            // Its place goes to another one meanwhile.
             moves[shard] = nil
-            // Its place goes to another one meanwhile. A source that won't remove its copy reads all of it for each try.
-            let refused = failure.isForGood && move.step == .collecting ? (now - (failing[shard] ?? now)) / 4 : 0
-            resting[shard] = now + min(max(Self.restAfterFailure, refused), Self.refusedRestMax)
+            tries.failed(move, failure, patience: patience, now: now)
         }
     }
 
@@ -561,7 +580,7 @@ public struct MoveDriver: Sendable {
             from = source(move.from, group)
         }
         let party = Party(clusterID: clusterID, gid: own, identity: standing.identity)
-        var begun = MissingShard(shard, from: from, to: party, standing, after: missingTried, now: now)
+        var begun = MissingShard(shard, from: from, to: party, standing, after: missingTried)
         let step = begun.begin()
         missing = begun
         take(step, now)
@@ -602,7 +621,7 @@ public struct MoveDriver: Sendable {
             at(reportAt)
             if !ending.isEmpty { at(endingsAt) }
             if !outward.isEmpty, let time = targets.wakeAt { at(time) }
-            for time in resting.values { at(time) }
+            if let time = tries.wakeAt(after: now) { at(time) }
             for running in moves.values { if let time = running.move.wakeAt(standing.membership) { at(time) } }
         }
         alarm = next

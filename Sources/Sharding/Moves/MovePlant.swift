@@ -22,4 +22,6 @@ package enum MovePlant: Sendable {
     case servesOverruled
     /// A source that has removed its copy doesn't begin anew when force gives it the shard back.
     case staysGone
+    /// A copy that has followed its source counts as all of the shard.
+    case takesAnyCopyForAll
 }

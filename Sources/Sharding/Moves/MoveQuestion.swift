@@ -1,4 +1,5 @@
 internal import Bytes
+public import Engines
 public import Keyspace
 public import RaftLog
 
@@ -10,7 +11,8 @@ public enum MoveQuestion: Sendable, Equatable {
     case map(newerThan: UInt64?)
     /// What the leader's group has of every shard, with all that was committed before: `records`.
     case records
-    /// What the leader's log has decided of a move, likewise: `decision`.
+    /// What the leader's log has decided of a move, likewise: `decision`. Or `frozen`, if that is nothing, and its own disk has all
+    /// that was frozen.
     case decision(ShardEpoch)
     /// A command for the own log: `done`, or a failure if it was void.
     case command(GroupCommand)
@@ -63,7 +65,8 @@ public enum MoveQuestion: Sendable, Equatable {
 public enum MoveAnswer: Sendable, Equatable {
     case done
     case map(ShardMap)
-    case records([ShardID: ShardRecord])
+    /// With the moves that the log expects or has decided.
+    case records([ShardID: ShardRecord], begun: Set<ShardEpoch> = [])
     case decision(ShardDecision?)
     case leader(String?)
     /// With the address of whoever has answered, who leads.
@@ -100,6 +103,21 @@ public enum MoveAnswer: Sendable, Equatable {
         public var description: String { reason }
     }
 
+    /// To `MoveQuestion.records`.
+    public init(recordsIn reader: GroupReader) throws(EngineError) {
+        self = .records(try reader.records(), begun: Set(try reader.undecided() + reader.decisions().map(\.shard)))
+    }
+
+    /// To `MoveQuestion.decision`.
+    public init(decisionOf shard: ShardEpoch, in reader: GroupReader) throws(EngineError) {
+        let decision = try reader.decision(shard)
+        if decision == nil, let copy = try reader.staged(shard), let freeze = copy.freeze {
+            self = .frozen(FrozenShard(hashes: copy.hashes, logTime: freeze.logTime, version: freeze.version), by: nil)
+        } else {
+            self = .decision(decision)
+        }
+    }
+
     /// The failure that an answer is when it isn't the one that was asked for.
     var failure: Failure {
         if case .failed(let failure) = self { return failure }
@@ -111,6 +129,8 @@ public enum MoveAnswer: Sendable, Equatable {
 public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
     case bringing(ShardEpoch, from: GroupID)
     case freezing(ShardEpoch, from: GroupID, bytesLeft: UInt64)
+    /// The source has no leader, and isn't needed.
+    case isAllHere(ShardEpoch)
     case arrived(ShardEpoch, from: GroupID, ShardHashes, MoveTimes)
     case waits(ShardEpoch, from: GroupID, MoveAnswer.Failure)
     /// It has failed for so long that it is ended.
@@ -143,6 +163,8 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
         case .bringing(let shard, let gid): "bringing shard \(shard.shard) from group \(gid)"
         case .freezing(let shard, let gid, let bytes):
             "shard \(shard.shard) is copied, and is to be frozen in group \(gid) with \(bytes) bytes to follow"
+        case .isAllHere(let shard):
+            "the source of shard \(shard.shard) is away, and all that it has frozen is here: the move goes on without it"
         case .arrived(let shard, _, let hashes, let times): "shard \(shard.shard) is here: \(hashes.user); ms: \(times)"
         case .waits(let shard, let gid, let why): "move of shard \(shard.shard) from group \(gid) waits: \(why)"
         case .comesNoFurther(let shard, let gid):

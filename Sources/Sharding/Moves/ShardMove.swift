@@ -7,7 +7,8 @@ internal import RaftLog
 ///
 ///     findingSource ─> lookingUp ─┬─> expecting ─> preparing <─> copying,  then freezing ─> staging ─┬─> activating ─┐
 ///                                 │                                                    └─> rejecting ──> lookingUp
-///                                 ├─> reportingActivation ─> awaitingActivation ─> (keeping) ─> collecting ─> reportingEnd
+///                                 ├─> staging                                         if all of it is here, and the source away
+///                                 ├─> reportingActivation ─> awaitingActivation ─> queued ─> (keeping) ─> collecting ─> reportingEnd
 ///                                 ├─> rejecting ──> lookingUp                         if the move is to end
 ///                                 └─> reportingRejection ──────────────────────────> collecting
 ///
@@ -27,9 +28,21 @@ struct ShardMove: Sendable {
     private var phase = Phase.findingSource
     private let limits: CopyLimits
     private let plant: MovePlant?
-    /// It is to end without arriving, unless it has arrived already.
-    let isEnding: Bool
+    let aim: Aim
+    /// Without one it copies nothing that is served.
+    let hasPlace: Bool
+    /// It decides by what an earlier try has staged, and has heard nothing from the source.
+    private var isWithoutSource = false
     private(set) var times: MoveTimes
+
+    /// What it is to bring about, unless the shard has arrived already.
+    enum Aim {
+        case arrive
+        /// The map says that it is to end.
+        case abort
+        /// It has come no further for too long: it ends, unless what is here may be all that is left of the shard.
+        case giveUp
+    }
 
     private enum Phase {
         case findingSource
@@ -43,6 +56,7 @@ struct ShardMove: Sendable {
         case activating(ShardHashes)
         case reportingActivation(ShardHashes)
         case awaitingActivation(ShardHashes, ActivationRound)
+        case queued(ShardHashes, ActivationRound)
         case keeping(ShardHashes)
         case reportingRejection
         case collecting(ShardDecision)
@@ -55,6 +69,8 @@ struct ShardMove: Sendable {
         case wait
         /// It is over. With what arrived; `nil`: the move was rejected.
         case done(ShardHashes?)
+        /// The source serves the shard, and this try has no place to copy it.
+        case yields
         case failed(MoveAnswer.Failure)
 
         static func obstacle(_ text: String) -> Step { .failed(MoveAnswer.Failure(text)) }
@@ -62,13 +78,14 @@ struct ShardMove: Sendable {
 
     /// The first question is who leads the source.
     init(
-        _ shard: ShardEpoch, from source: SourceGroup, to own: ReplicaID, shardCount: Int, isEnding: Bool = false,
-        limits: CopyLimits = CopyLimits(), plant: MovePlant? = nil, now: Milliseconds
+        _ shard: ShardEpoch, from source: SourceGroup, to own: ReplicaID, shardCount: Int, aim: Aim = .arrive,
+        hasPlace: Bool = true, limits: CopyLimits = CopyLimits(), plant: MovePlant? = nil, now: Milliseconds
     ) {
         times = MoveTimes(began: now)
         self.limits = limits
         self.plant = plant
-        self.isEnding = isEnding
+        self.aim = aim
+        self.hasPlace = hasPlace
         self.shard = shard
         self.own = own
         self.source = source
@@ -80,7 +97,8 @@ struct ShardMove: Sendable {
     /// What people are told as the phase begins.
     var note: MoveNote? {
         switch phase {
-        case .preparing(let copy) where copy.rounds == 0: .bringing(shard, from: from)
+        case .preparing(let copy) where copy.rounds == 0 && hasPlace: .bringing(shard, from: from)
+        case .staging where isWithoutSource: .isAllHere(shard)
         case .rejecting(let reason): reason
         case .freezing: .freezing(shard, from: from, bytesLeft: bytesLeft)
         default: nil
@@ -92,11 +110,12 @@ struct ShardMove: Sendable {
     /// For people.
     var step: NodeStatus.Arrival.Step {
         switch phase {
-        case .findingSource, .lookingUp, .expecting: isEnding ? .ending : .copying
+        case .findingSource, .lookingUp, .expecting: aim == .arrive ? .copying : .ending
         case .preparing(let copy), .copying(let copy, _): copy.rounds > 1 ? .following : .copying
         case .freezing, .staging, .activating: .deciding
         case .rejecting, .reportingRejection, .collecting(.rejected), .reportingEnd(.rejected): .ending
-        case .reportingActivation, .awaitingActivation, .keeping, .collecting(.activated), .reportingEnd(.activated):
+        case .reportingActivation, .awaitingActivation, .queued, .keeping, .collecting(.activated),
+            .reportingEnd(.activated):
             .collecting
         }
     }
@@ -112,7 +131,26 @@ struct ShardMove: Sendable {
     /// The target serves the shard, and a quorum of it needs nothing of the source any more: others may come meanwhile.
     var keepsNobodyWaiting: Bool {
         if case .awaitingActivation(_, let round) = phase { return round.hasQuorum }
-        return false
+        return waitsToCollect
+    }
+
+    /// Nothing more comes of it before `beginCollecting`.
+    var waitsToCollect: Bool { if case .queued = phase { true } else { false } }
+
+    /// The source reads all of its copy: for members that are away, or to compare it.
+    var isCollecting: Bool {
+        switch phase {
+        case .keeping, .collecting(.activated): true
+        default: false
+        }
+    }
+
+    mutating func beginCollecting(_ membership: Membership) -> Step {
+        guard case .queued(let hashes, let round) = phase else { return .wait }
+        let lacking = round.lacking(in: membership)
+        guard lacking > 0 else { return collect(.activated(hashes)) }
+        phase = .keeping(hashes)
+        return .ask([.keep(order(.all(hashes)), for: lacking)])
     }
 
     /// A quorum of the target has applied the activation.
@@ -155,6 +193,13 @@ struct ShardMove: Sendable {
             return lookUp(afterActivation: false)
         case (.lookingUp(let afterActivation), .decision(let decision)):
             return decided(decision, afterActivation)
+        case (.lookingUp(let afterActivation), .frozen(let frozen, _)):
+            // Only a source that was given up can't serve the shard again.
+            guard !afterActivation, source.leader == nil, aim != .abort || from == .none else {
+                return decided(nil, afterActivation)
+            }
+            isWithoutSource = true
+            return stage(frozen, membership, now: now)
         case (.expecting, .done): return askToPrepare(CopyProgress(limits))
         case (.preparing(let copy), .prepared(let prepared, let leader)):
             source.leader = leader ?? source.leader
@@ -165,10 +210,7 @@ struct ShardMove: Sendable {
             return askToPrepare(copy.preparedAgain)
         case (.freezing, .frozen(let frozen, let leader)):
             source.leader = leader ?? source.leader
-            phase = .staging(frozen, round(membership, .frozen, now: now))
-            var order = order(.all(frozen.hashes))
-            order.last = frozen.last
-            return .ask(membership.members.map { .stage(order, at: $0) })
+            return stage(frozen, membership, now: now)
         // The log has answered that it has activated the shard, and that stands for ever.
         case (.activating(let hashes), .done):
             phase = .reportingActivation(hashes)
@@ -221,7 +263,7 @@ struct ShardMove: Sendable {
         case .activating: times.note(.staged, now: now)
         case .reportingActivation: times.note(.activated, now: now)
         case .awaitingActivation: times.note(.told, now: now)
-        case .keeping, .collecting(.activated): times.note(.applied, now: now)
+        case .queued: times.note(.applied, now: now)
         case .reportingEnd(.activated): times.note(.collected, now: now)
         default: break
         }
@@ -243,7 +285,8 @@ struct ShardMove: Sendable {
             phase = .reportingRejection
             return .ask([.report(shard, .rejected)])
         case nil where afterActivation: return .obstacle("the decision is not visible yet")
-        case nil where isEnding: return reject()
+        case nil where aim == .abort: return reject()
+        case nil where aim == .giveUp: return reject(.comesNoFurther(shard, from: from))
         case nil:
             phase = .expecting
             return .ask([.command(.expect(shard))])
@@ -271,6 +314,7 @@ struct ShardMove: Sendable {
             phase = .freezing(copy)
             return .ask([.freeze(shard, after: copy.rounds > 0 ? copy.through : nil, at: source)])
         }
+        guard hasPlace else { return .yields }
         copy.begin(prepared)
         phase = .copying(copy, round(membership, copy.rounds == 1 ? .long : .short, now: now))
         return .ask(membership.members.map { .stage(order(.through(prepared.through)), at: $0) })
@@ -304,12 +348,21 @@ struct ShardMove: Sendable {
             "\(round.staged.count) of \(round.membership.members.count) members have staged shard \(shard.shard)")
     }
 
+    private mutating func stage(_ frozen: FrozenShard, _ membership: Membership, now: Milliseconds) -> Step {
+        phase = .staging(frozen, round(membership, .frozen, now: now))
+        var order = order(.all(frozen.hashes))
+        order.last = frozen.last
+        return .ask(membership.members.map { .stage(order, at: $0) })
+    }
+
     private mutating func afterStaging(_ frozen: FrozenShard, _ round: StagingRound, now: Milliseconds) -> Step {
         var round = round
         let late = round.next(now: now)
         phase = .staging(frozen, round)
         switch round.verdict(now: now) {
         case .open: return askAgain(late)
+        // What is here may be all that is left of it.
+        case .tooFew where isWithoutSource && aim != .abort: return obstacle(round)
         case .tooFew:
             // The shard is frozen, and nobody knows for how long: its source is to serve it meanwhile.
             return reject()
@@ -332,11 +385,8 @@ struct ShardMove: Sendable {
         var round = round
         switch round.verdict(in: membership, now: now) {
         case .enough:
-            phase = .awaitingActivation(hashes, round)
-            let lacking = round.lacking(in: membership)
-            guard lacking > 0 else { return collect(.activated(hashes)) }
-            phase = .keeping(hashes)
-            return .ask([.keep(order(.all(hashes)), for: lacking)])
+            phase = .queued(hashes, round)
+            return .wait
         case .tooFew:
             return .obstacle("too few members have applied the activation of shard \(shard.shard)")
         case .open:
@@ -368,6 +418,10 @@ struct ShardMove: Sendable {
     }
 
     private func order(_ goal: StageOrder.Goal) -> StageOrder {
-        StageOrder(shard: shard, goal: goal, source: source.party, addresses: source.inOrder)
+        var order = StageOrder(shard: shard, goal: goal, source: source.party, addresses: source.inOrder)
+        if case .staging(let frozen, _) = phase {
+            order.freeze = FreezePoint(logTime: frozen.logTime, version: frozen.version)
+        }
+        return order
     }
 }

@@ -63,7 +63,11 @@ public struct StageCall: Sendable {
         case .activated: return .activated
         case .rejected: return .refused(KvError(.failedPrecondition, "the move was rejected"))
         case .staged(let staged) where order.goal != .kept || hasFetched:
-            if order.goal.isMet(by: staged) { return .staged }
+            if order.goal.isMet(by: staged) {
+                // Nothing has changed since the last round, and so no page has brought the note.
+                guard order.freeze != nil, staged.freeze == nil, takeTurn(&desk) else { return .staged }
+                return .take(ShardChanges(through: staged.through, isAll: true, isFrozen: true), into: staged)
+            }
             if isComplete {
                 // A source that is frozen has nothing more, however far its log has come since.
                 if case .through = order.goal { return .staged }
@@ -106,11 +110,15 @@ public struct StageCall: Sendable {
         return .take(page, into: copy)
     }
 
-    /// What is to be noted of a copy that has taken a page in.
+    /// What is to be noted of a copy that has taken a page in. An order that comes late leaves what is noted of the freeze, unless its
+    /// page has rows.
     public func noted(_ copy: StagedShard, with page: ShardChanges) -> StagedShard {
         var copy = copy
         copy.through = max(copy.through, page.through)
         if plant == .skipsHashes, isComplete, case .all(let hashes) = order.goal { copy.hashes = hashes }
+        if !page.rows.isEmpty { copy.freeze = nil }
+        if let freeze = order.freeze, order.goal.isMet(by: copy) { copy.freeze = freeze }
+        if plant == .takesAnyCopyForAll { copy.freeze = copy.freeze ?? FreezePoint(logTime: 0, version: copy.through) }
         return copy
     }
 

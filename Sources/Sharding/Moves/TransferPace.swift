@@ -119,11 +119,16 @@ public struct TransferPace: Sendable {
         let rate = isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate
         freeAt = Self.end(of: bytes, after: freeAt, at: rate, now: now)
         return max(
-            carry(changes: bytes, now: now), Milliseconds(max(0, min(Double(Self.waitMax), freeAt - Double(now)))))
+            waitByLimit(bytes, now: now), Milliseconds(max(0, min(Double(Self.waitMax), freeAt - Double(now)))))
     }
 
     /// The same for changes that a copy follows, of which only the limit holds: the slower they come, the more their writers are slowed.
+    /// A source slows those only as long as it hears of the copy (`WriteBrake`), so a page never waits for long: files make up for it.
     public mutating func carry(changes bytes: UInt64, now: Milliseconds) -> Milliseconds {
+        min(Self.waitMax, waitByLimit(bytes, now: now))
+    }
+
+    private mutating func waitByLimit(_ bytes: UInt64, now: Milliseconds) -> Milliseconds {
         freeByLimitAt = Self.end(of: bytes, after: freeByLimitAt, at: limit, now: now)
         return Milliseconds(max(0, freeByLimitAt - Double(now)))
     }

@@ -118,6 +118,8 @@ public struct TransferPlan: Sendable {
     public private(set) var roomNeeded: UInt64 = 0
     /// The least that an offer would have taken that was refused for want of room on this disk.
     public private(set) var roomLacked: UInt64?
+    /// A source had as many exports as it may: to wait for one of them is no failure.
+    public private(set) var wasTurnedAway = false
 
     /// - Parameters:
     ///   - addresses: of those who have it, in the order in which they are asked.
@@ -222,16 +224,18 @@ public struct TransferPlan: Sendable {
             let isHopeless = needed > room || needed == .max
             return [.close(address: address, export: offer.export)] + next(sentence, isLast: isHopeless, now)
         }
-        self.offer = offer
+        (self.offer, roomLacked) = (offer, nil)
         attempts = 0
         hear(now, byte: true)
         return [.arrange(families: offer.manifests.count, keeping: Set(fitting.keys))] + proceed(now)
     }
 
     /// The source has no export for us.
-    public mutating func notOpened(_ reason: String, turn: UInt64, now: Milliseconds) -> [Step] {
+    /// - Parameter isBusy: for now: it has as many as it may.
+    public mutating func notOpened(_ reason: String, isBusy: Bool = false, turn: UInt64, now: Milliseconds) -> [Step] {
         openers[turn] = nil
         guard case .opening = phase, turn == self.turn else { return [] }
+        if isBusy { wasTurnedAway = true }
         return next(reason, now)
     }
 

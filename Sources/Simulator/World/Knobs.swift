@@ -31,7 +31,7 @@ struct Knobs {
     /// Bytes of changes that a source sends at once, about.
     let changesBytesMax: Int
     /// When a target has so little left to copy that it freezes.
-    let copying: CopyLimits
+    private(set) var copying: CopyLimits
     let curbing: CurbLimits
     /// How long a move may come no further before it is ended.
     let movePatience: UInt64
@@ -41,6 +41,9 @@ struct Knobs {
     let streamQueueMax: Int
     /// Groups are lost for good with what they have acknowledged.
     let losesData: Bool
+    /// Members often get the last of a shard only when their log has come to its activation. While they wait they hear all the time
+    /// that something is staged, as when many orders are under way.
+    let hasLaggards: Bool
 
     /// A follower gets one entry for each round trip.
     let isSlow: Bool
@@ -92,6 +95,8 @@ struct Knobs {
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])
         movePatience = pick([2_000, 20_000, 600_000])
         losesData = !isHot && ahead.next() % 4 == 0
+        copying.movesAtOnce = [1, 2, 4][Int(ahead.next() % 3)]
+        hasLaggards = !isHot && ahead.next() % 3 == 0
     }
 
     /// Replicas of a data group.

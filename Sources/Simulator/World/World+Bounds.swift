@@ -24,7 +24,7 @@ extension World {
                 .filter { $0.count > knobs.driver.core.inflightMessagesMax }.min { $0.peer < $1.peer }
             if let worst { try violate("\(name) has \(worst.count) appends to n\(worst.peer) in flight") }
         }
-        if nodes[node].desks.files.values.count(where: { !$0.isKept }) > ExportTable.openMax {
+        if nodes[node].desks.files.values.count(where: { !$0.isKept }) > ExportTable.shardsMax {
             try violate("\(name) has \(nodes[node].desks.files.count) exports open")
         }
         // One fetch of a shard under an epoch at a time. Whoever has stood still may hear orders of several that are over, and finds

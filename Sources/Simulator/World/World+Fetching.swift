@@ -7,7 +7,8 @@ internal import Sharding
 struct Incoming {
     let call: StageCall
     let then: PeerContinuation
-    var plan: TransferPlan
+    /// Made when the fetch begins.
+    var plan = TransferPlan(from: [], of: "nobody")
     /// The first one is asked.
     let holders: [SourceGroup]
     /// The files aren't loaded, but kept for so many members.
@@ -24,7 +25,6 @@ struct Incoming {
         self.call = call
         self.then = then
         self.holders = holders
-        plan = TransferPlan(from: holders[0].addresses, of: "group \(holders[0].party.gid)")
     }
 }
 
@@ -38,6 +38,10 @@ extension World {
     mutating func fetch(_ incoming: Incoming, on node: Int) throws {
         let number = takeNumber()
         var incoming = incoming
+        let holder = incoming.holders[0]
+        incoming.plan = TransferPlan(
+            from: nodes[node].desks.target.inOrder(holder.addresses, for: incoming.call.order.shard),
+            of: "group \(holder.party.gid)")
         if incoming.keptFor == nil,
             let left = nodes[node].directory.leftovers.removeValue(forKey: incoming.call.order.shard)
         {
@@ -104,6 +108,9 @@ extension World {
             try load(incoming.offer ?? ExportOffer(id: 0), incoming, on: node)
         case .failed(let sentence):
             nodes[node].desks.incoming[number] = nil
+            if incoming.plan.wasTurnedAway {
+                return try end(incoming.call, on: node, .failure(PeerFailure(KvError(.busy, sentence))), incoming.then)
+            }
             let others = Array(incoming.holders.dropFirst())
             guard others.isEmpty else {
                 return try fetch(Incoming(call: incoming.call, from: others, then: incoming.then), on: node)
@@ -143,7 +150,9 @@ extension World {
                 try world.plan(number, on: node) { $0.opened(opened, turn: turn, room: .max, now: now) }
             case .success: try world.violate("a question was answered as another one")
             case .failure(let failure):
-                try world.plan(number, on: node) { $0.notOpened(failure.reason, turn: turn, now: now) }
+                try world.plan(number, on: node) {
+                    $0.notOpened(failure.reason, isBusy: failure.refusal?.code == .busy, turn: turn, now: now)
+                }
             }
         }
     }

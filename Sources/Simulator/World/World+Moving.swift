@@ -107,8 +107,8 @@ extension World {
             try askController(.map(newerThan: number), by: node, within: Self.mapPatience) { world, result in
                 try hear(&world, Self.answer(result))
             }
-        case .records: look(on: node, hear) { .records(try $0.records()) }
-        case .decision(let shard): look(on: node, hear) { .decision(try $0.decision(shard)) }
+        case .records: look(on: node, hear) { try MoveAnswer(recordsIn: $0) }
+        case .decision(let shard): look(on: node, hear) { try MoveAnswer(decisionOf: shard, in: $0) }
         case .command(let command):
             if let decided = losses.proposed(command, by: group.gid) { mayLoseTarget(of: decided) }
             propose(command.encoded, on: node) { world, result in

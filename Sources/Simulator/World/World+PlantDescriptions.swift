@@ -178,6 +178,10 @@ extension World.Plant: PlantedBug {
             PlantDescription(
                 "a shard that has moved goes by its new group's time, which may be earlier", "decision 0035",
                 ["was at "])
+        case .takesAnyCopyForAll:
+            PlantDescription(
+                "a target whose source is away takes a copy that has followed it for all of the shard", "decision 0061",
+                ["with other contents than were frozen", "which is served by"])
         case .goesBackForOldTries:
             PlantDescription(
                 "what a write from before a new try says of waiting counts for the new one",

@@ -93,6 +93,8 @@ extension World {
         case staysGone = "gone-for-ever"
         /// A group that is given up keeps what is on its way there.
         case givenUpTargetStays = "given-up-target-stays"
+        /// A target whose source is away takes a copy that has followed it for all of the shard.
+        case takesAnyCopyForAll = "any-copy-is-all"
 
         /// Those that are put into Raft.
         var inRaft: RaftCore.Plant? { self == .goesBackForOldTries ? .goesBackForOldTries : nil }
@@ -137,6 +139,7 @@ extension World {
             case .collectsUncompared: .collectsUncompared
             case .servesOverruled: .servesOverruled
             case .staysGone: .staysGone
+            case .takesAnyCopyForAll: .takesAnyCopyForAll
             default: nil
             }
         }

@@ -45,6 +45,9 @@ extension World {
         }
         if let request = effects.write {
             shell.enqueue(request)
+            // While a try is at the disk, and before the writes that follow it.
+            let isTry = request.commands.first?.entry.index == shell.driver.core.applied + 1
+            if isTry, lags(node), chance(95) { post(.staged, to: node) }
             beginWriting(node)
         }
         for token in effects.readyReads { try readIsReady(token, node) }
@@ -55,9 +58,14 @@ extension World {
         for family in effects.discardedFamilies { try shell.engine.dropFamily(family) }
     }
 
+    /// It has just found that it lacks a shard. Its disk is slow, so that entries are committed while it tries again.
+    private func lags(_ node: Int) -> Bool {
+        knobs.hasLaggards && !isCalm && nodes[node].waitedAt.map { now < $0 + 200 } ?? false
+    }
+
     private mutating func beginWriting(_ node: Int) {
         guard let shell = nodes[node].shell, shell.beginWriting() else { return }
-        let stall = !isCalm && chance(1) ? UInt64.random(in: 100...1_200, using: &random) : 0
+        let stall = lags(node) ? delay(80) : !isCalm && chance(1) ? UInt64.random(in: 100...1_200, using: &random) : 0
         queue.schedule(
             .written(node: node, life: nodes[node].life), at: now + delay(network.diskDelayMax) + stall)
     }
@@ -95,6 +103,12 @@ extension World {
     }
 
     private mutating func completed(_ completion: WriteCompletion, _ node: Int) throws {
+        if let name = completion.waitsFor {
+            note(node, "waits for \(name)")
+            let hasLagged = lags(node)
+            nodes[node].waitedAt = now
+            if !hasLagged, lags(node) { post(.staged, to: node) }
+        }
         guard knobs.completionDelayMax > 0 else { return post(.completed(completion), to: node) }
         let wait = UInt64.random(in: 0...knobs.completionDelayMax, using: &random)
         nodes[node].completionsUntil = max(nodes[node].completionsUntil, now + wait)

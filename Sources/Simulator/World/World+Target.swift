@@ -110,7 +110,8 @@ extension World {
         _ page: ShardChanges, into copy: StagedShard, _ call: StageCall, on node: Int,
         _ then: @escaping PeerContinuation
     ) {
-        after(delay(network.diskDelayMax), on: node) { world in
+        let isLate = knobs.hasLaggards && !isCalm && call.order.freeze != nil && chance(30)
+        after(delay(isLate ? 400 : network.diskDelayMax), on: node) { world in
             guard let shell = world.nodes[node].shell else { return }
             guard world.nodes[node].fullUntil <= world.now else {
                 let failure = PeerFailure(KvError(.busy, "no space left on the disk"))
@@ -243,6 +244,7 @@ extension World {
         let found = try ShardRows.hashes(of: family, in: view)
         if let refusal = incoming.call.refusal(ofLoaded: found, sent: offer.contentHash) {
             report.damaged += 1
+            nodes[node].desks.target.noteDamage(of: incoming.call.order.shard, from: incoming.plan.address)
             try shell.engine.dropFamily(family)
             return try end(incoming.call, on: node, .failure(PeerFailure(refusal)), incoming.then)
         }

@@ -68,6 +68,8 @@ final class WorldNode {
     var completionsUntil: UInt64 = 0
     /// When something was staged here last, by any process.
     var stagedAt: UInt64 = 0
+    /// When a write last found that a shard is lacking.
+    var waitedAt: UInt64?
 
     init(
         group: GroupID, id: ReplicaID, address: String, incarnation: Incarnation, name: String, disk: SimulatedDisk

@@ -747,11 +747,36 @@ public nonisolated struct Flotilla_V1_StageShardRequest: @unchecked Sendable {
     set {_uniqueStorage()._changesAfter = newValue}
   }
 
+  /// To be noted with a copy that has the hashes; absent once the move is decided.
+  public var freeze: Flotilla_V1_FreezePoint {
+    get {_storage._freeze ?? Flotilla_V1_FreezePoint()}
+    set {_uniqueStorage()._freeze = newValue}
+  }
+  /// Returns true if `freeze` has been explicitly set.
+  public var hasFreeze: Bool {_storage._freeze != nil}
+  /// Clears the value of `freeze`. Subsequent reads from it will return its default value.
+  public mutating func clearFreeze() {_uniqueStorage()._freeze = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// What it takes to activate a shard besides its rows, as its source has said it when it froze them.
+public nonisolated struct Flotilla_V1_FreezePoint: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var logTime: UInt64 = 0
+
+  public var version: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 /// The shard is on this member's disk, as far as it was asked for.
@@ -1952,7 +1977,7 @@ nonisolated extension Flotilla_V1_FrozenShard: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StageShardRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}to_incarnation\0\u{1}shard\0\u{1}epoch\0\u{1}from\0\u{1}addresses\0\u{3}user_hash\0\u{3}session_hash\0\u{3}from_identity\0\u{1}through\0\u{1}changes\0\u{3}changes_after\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}to_incarnation\0\u{1}shard\0\u{1}epoch\0\u{1}from\0\u{1}addresses\0\u{3}user_hash\0\u{3}session_hash\0\u{3}from_identity\0\u{1}through\0\u{1}changes\0\u{3}changes_after\0\u{1}freeze\0")
 
   fileprivate class _StorageClass {
     var _clusterID: Data = Data()
@@ -1968,6 +1993,7 @@ nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, Swif
     var _through: UInt64 = 0
     var _changes: Flotilla_V1_ShardChangesPage? = nil
     var _changesAfter: UInt64 = 0
+    var _freeze: Flotilla_V1_FreezePoint? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1991,6 +2017,7 @@ nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, Swif
       _through = source._through
       _changes = source._changes
       _changesAfter = source._changesAfter
+      _freeze = source._freeze
     }
   }
 
@@ -2022,6 +2049,7 @@ nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, Swif
         case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._through) }()
         case 12: try { try decoder.decodeSingularMessageField(value: &_storage._changes) }()
         case 13: try { try decoder.decodeSingularUInt64Field(value: &_storage._changesAfter) }()
+        case 14: try { try decoder.decodeSingularMessageField(value: &_storage._freeze) }()
         default: break
         }
       }
@@ -2073,6 +2101,9 @@ nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, Swif
       if _storage._changesAfter != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._changesAfter, fieldNumber: 13)
       }
+      try { if let v = _storage._freeze {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -2095,10 +2126,46 @@ nonisolated extension Flotilla_V1_StageShardRequest: SwiftProtobuf.Message, Swif
         if _storage._through != rhs_storage._through {return false}
         if _storage._changes != rhs_storage._changes {return false}
         if _storage._changesAfter != rhs_storage._changesAfter {return false}
+        if _storage._freeze != rhs_storage._freeze {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_FreezePoint: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".FreezePoint"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}log_time\0\u{1}version\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.logTime) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.logTime != 0 {
+      try visitor.visitSingularUInt64Field(value: self.logTime, fieldNumber: 1)
+    }
+    if self.version != 0 {
+      try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_FreezePoint, rhs: Flotilla_V1_FreezePoint) -> Bool {
+    if lhs.logTime != rhs.logTime {return false}
+    if lhs.version != rhs.version {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

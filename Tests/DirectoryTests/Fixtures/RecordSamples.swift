@@ -194,7 +194,11 @@ enum RecordSamples {
     }
 
     static let decisions: [Named<ShardDecision>] = [("activated", .activated(hashes)), ("rejected", .rejected)]
-    static let stagedShards: [Named<StagedShard>] = [("staged", StagedShard(hashes: hashes, sessions: 129))]
+    static var stagedShards: [Named<StagedShard>] {
+        var whole = StagedShard(hashes: hashes, sessions: 129, through: 5)
+        whole.freeze = FreezePoint(logTime: 7, version: 9)
+        return [("staged", StagedShard(hashes: hashes, sessions: 129)), ("all", whole)]
+    }
 
     static var sessions: [Named<SessionRow>] {
         var row = SessionRow(end: 1_700_003_600_000)

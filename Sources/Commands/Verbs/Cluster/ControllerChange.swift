@@ -18,18 +18,23 @@ extension ControllerVerb.GiveUp: ControllerChange { var mayLose: Bool { true } }
 extension ControllerChange {
     var mayLose: Bool { false }
 
-    /// - Parameter told: what people hear of it besides the config's number, if anything.
+    /// - Parameter told: what people hear of it besides the config's number, if anything. Of a verb that may lose keys it gets what
+    ///   has changed since the verb began.
     func change(
-        _ body: (ControllerClient) async throws(ClientError) -> HeldMap, told: (HeldMap) async -> String = { _ in "" }
+        _ body: (ControllerClient) async throws(ClientError) -> HeldMap,
+        told: (HeldMap, [MapChange]) async -> String = { _, _ in "" }
     ) async throws {
         let client = cluster.makeController()
+        // The answer may be of a later version than the change, or of one from before, if nothing was left to change.
+        let before = mayLose ? try await report { () throws(ClientError) in try await client.query() } : nil
         let config = try await report { () throws(ClientError) in try await body(client) }
+        let changes = await changes(from: before?.map ?? config.map, to: config.map, client)
         if cluster.format == .json {
             try confirmJSON(ConfigOutput(config))
             // The map doesn't show it.
-            if mayLose, case let words = await told(config), !words.isEmpty { note(words) }
+            if mayLose, case let words = await told(config, changes), !words.isEmpty { note(words) }
         } else {
-            let words = await told(config)
+            let words = await told(config, changes)
             try StandardOutput.confirm("OK, config \(config.map.number)\(words.isEmpty ? "" : "; \(words)")")
             noteHold(config)
             let moves = config.map.moves
@@ -38,19 +43,24 @@ extension ControllerChange {
     }
 }
 
-/// Says which shards the last change has taken from a target that had served them; empty: none, or the controller doesn't say.
-func setbacks(in config: HeldMap, _ client: ControllerClient) async -> String {
-    await changes(in: config, client).compactMap { change in
+/// Says which shards were taken from a target that had served them; empty: none.
+func setbacks(among changes: [MapChange]) -> String {
+    changes.compactMap { change in
         guard case .shards(let shards, .goesBack(let gid)) = change else { return nil }
         return "shards \(shards.map(\.description).joined(separator: ", ")): back at group \(gid) as they were frozen "
             + "there, or empty if its log says that it had removed them"
     }.joined(separator: "; ")
 }
 
-/// What has made this version of the map; nothing, if the one before can't be had.
-func changes(in config: HeldMap, _ client: ControllerClient) async -> [MapChange] {
-    guard config.map.number > 0, let before = try? await client.query(config.map.number - 1) else { return [] }
-    return config.map.changes(since: before.map)
+/// Version by version, as far as the controller gives them; from there on in one step.
+private func changes(from first: ShardMap, to last: ShardMap, _ client: ControllerClient) async -> [MapChange] {
+    var (changes, map): ([MapChange], ShardMap) = ([], first)
+    while map.number + 1 < last.number, let next = try? await client.query(map.number + 1).map, next.number > map.number
+    {
+        changes += next.changes(since: map)
+        map = next
+    }
+    return map.number < last.number ? changes + last.changes(since: map) : changes
 }
 
 /// Says that moves wait, if they do.

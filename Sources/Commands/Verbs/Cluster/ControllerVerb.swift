@@ -55,7 +55,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 let groups = try await client.query().map.groups
                 known = request.keys.filter { groups[$0]?.isLeaving == false }.sorted()
                 return try await client.join(request, force: force)
-            } told: { _ in
+            } told: { _, _ in
                 known.map { "group \($0) has joined already" }.joined(separator: "; ")
             }
         }
@@ -112,16 +112,20 @@ struct ControllerVerb: AsyncParsableCommand {
             if let gid {
                 return try await change { (client) throws(ClientError) in
                     try await client.move(shard: shard, to: gid)
-                } told: { config in
+                } told: { config, _ in
                     let isThere = config.map.row(shard).map { $0.gid == gid && $0.move == nil } ?? false
                     return isThere ? "shard \(shard): group \(gid) has it already" : ""
                 }
             }
             try await change { (client) throws(ClientError) in
                 try await client.abortMove(of: shard, acceptsLoss: forceAbort)
-            } told: { config in
-                let back = forceAbort ? await setbacks(in: config, cluster.makeController()) : ""
+            } told: { config, changes in
+                let back = forceAbort ? setbacks(among: changes) : ""
                 guard back.isEmpty else { return back }
+                // Its source had been given up.
+                for case .shards(let shards, .begins) in changes where shards.contains(shard) {
+                    return "shard \(shard): lost"
+                }
                 guard let move = config.map.row(shard)?.move else { return "shard \(shard): it stays where it is" }
                 return switch move.phase {
                 case .aborting: "shard \(shard): the move to group \(move.to) is being aborted"
@@ -161,12 +165,12 @@ struct ControllerVerb: AsyncParsableCommand {
             let gid = gid
             try await change { (client) throws(ClientError) in
                 try await client.giveUp(gid)
-            } told: { config in
+            } told: { config, changes in
                 let map = config.map
                 let own = map.shardIDs.filter { map[$0].gid == gid }
                 let undecided = own.filter { map[$0].move?.from == GroupID.none }
                 // Those of a group that leaves begin elsewhere at once.
-                let begun = await changes(in: config, cluster.makeController()).flatMap { change -> [ShardID] in
+                let begun = changes.flatMap { change -> [ShardID] in
                     if case .shards(let shards, .begins) = change { shards } else { [] }
                 }
                 let lost = Set(own.filter { map[$0].isBlank && map[$0].move == nil } + begun).sorted()
@@ -174,7 +178,7 @@ struct ControllerVerb: AsyncParsableCommand {
                     !$0.1.isEmpty
                 }
                 .map { "shards \($0.1.map(\.description).joined(separator: ", ")): \($0.0)" }
-                let back = await setbacks(in: config, cluster.makeController())
+                let back = setbacks(among: changes)
                 return (named + [back]).filter { !$0.isEmpty }.joined(separator: "; ")
             }
         }

@@ -21,7 +21,7 @@ extension ControllerVerb {
             let (shard, gid) = (shard, gid)
             try await change { (client) throws(ClientError) in
                 try await client.pin(shard, to: gid)
-            } told: { config in
+            } told: { config, _ in
                 "shard \(shard): pinned to group \(config.hold?.waiting[shard] ?? config.map.destination(shard))"
             }
         }
@@ -57,7 +57,7 @@ extension ControllerVerb {
             let weights = try weighing()
             try await change { (client) throws(ClientError) in
                 try await client.weigh(weights)
-            } told: { config in
+            } told: { config, _ in
                 keptText(weights.filter { $0.value == .zero }.keys.sorted(), config)
             }
         }
@@ -74,7 +74,7 @@ extension ControllerVerb {
             let gids = gids
             try await change { (client) throws(ClientError) in
                 try await client.weigh(Dictionary(gids.map { ($0, .zero) }) { first, _ in first })
-            } told: { config in
+            } told: { config, _ in
                 keptText(gids, config)
             }
         }

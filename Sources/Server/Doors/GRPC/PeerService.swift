@@ -191,13 +191,16 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         guard request.toIncarnation.array == node.incarnation.bytes else {
             throw KvError(.failedPrecondition, "this is another life of the node; its disk was lost")
         }
-        let order = StageOrder(
+        var order = StageOrder(
             shard: ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch),
             goal: request.userHash.isEmpty && request.sessionHash.isEmpty
                 ? .through(request.through) : .all(try Self.hashes(request.userHash, request.sessionHash)),
             source: Party(
                 clusterID: request.clusterID.array, gid: GroupID(request.from), identity: request.fromIdentity.array),
             addresses: request.addresses, last: LastChanges(request.changes, after: request.changesAfter))
+        if request.hasFreeze, case .all = order.goal {
+            order.freeze = FreezePoint(logTime: request.freeze.logTime, version: request.freeze.version)
+        }
         var response = Flotilla_V1_StageShardResponse()
         response.incarnation = request.toIncarnation
         do { response.activated = try await target.stage(order) } catch let obstacle as MoveObstacle {
