@@ -200,6 +200,18 @@ def a_shard_of_a_lost_group_ends_where_its_newest_copy_is(engine):
         back_up(cluster)
 
 
+@check(["rocksdb"])
+def a_move_between_two_lost_groups_ends_by_force_and_names_its_shard(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=1).up() as cluster:
+        all_at(cluster, 100)
+        lose(cluster, 101)
+        cluster.move(0, 101)
+        lose(cluster, 100)
+        cluster.run("controller", "give-up", "100", "--lose-data")
+        out = cluster.run("controller", "move", "0", "--force-abort", "--accept-loss").decode()
+        require("shard 0: lost" in out and cluster.query()["moves"] == [], out)
+
+
 @check()
 def what_is_staged_in_full_arrives_without_its_source_after_a_restart(engine):
     with Cluster(engine, shards=1).up() as cluster:

@@ -1,10 +1,12 @@
 """Moves under what is hardest for them: writers at full rate, a member that hangs, a disk without room."""
 
+import contextlib
 import glob
 import os
 import random
 import re
 import signal
+import sqlite3
 import subprocess
 import time
 
@@ -135,6 +137,8 @@ def members_of_several_engines_share_an_export(engine):
         cluster.move(0, 101)
         wait_for("all to fetch", lambda: all(
             any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(101)))
+        pages = [ask(f"127.0.0.1:{port}", "/metrics")[1].decode() for port in members.values()]
+        require(any(re.search(r'^flotilla_move_step{.*step="copying".*} 1$', page, re.M) for page in pages), "no metric tells of it")
         exports = [glob.glob(os.path.join(node.directory, "staging", "out-*", "0")) for node in cluster.group(100)]
         require(all(len(each) <= 1 for each in exports), f"a node has two exports of the shard: {exports}")
         require(any(os.path.exists(f"{export}/0.chunk") for each in exports for export in each), "none is portable")
@@ -153,6 +157,66 @@ def a_move_under_way_shows_in_the_status_of_its_target(engine):
         require((row["shardId"], row["from"]) == (0, source) and row["copiedBytes"] < row["totalBytes"], f"{row}")
         move = cluster.json("controller", "moves")["moves"][0]
         require(move["keys"] > 0 and move["totalBytes"] == row["totalBytes"] and move["remainingMs"] > 0, f"{move}")
+
+
+def make_lead(cluster, node, environment=None):
+    """Starts its group anew so that it has the longer log of the two that vote."""
+    helper, voter = (other for other in cluster.group(node.gid) if other is not node)
+    before = max(row["commitIndex"] for row in cluster.status(node.gid))
+    for member in (node, helper, voter):
+        member.kill()
+    node.start()
+    helper.start()
+    wait_for("an entry of a new term", lambda: any(row["commitIndex"] > before for row in cluster.status(node.gid)))
+    node.kill()
+    helper.kill()
+    node.start(environment)
+    voter.start()
+    require(cluster.leader(node.gid) is node, "another one leads")
+    helper.start()
+
+
+@check(["rocksdb"], alone=NO_ELECTIONS)
+def a_slow_leader_of_the_target_passes_its_office_on(engine):
+    with Cluster(engine, controllers=1, shards=1).up() as cluster:
+        all_at(cluster, 100)
+        keys = {f"key{number}": f"value{number}" for number in range(60)}
+        cluster.put_many(list(keys.items()))
+        slow = cluster.group(101)[0]
+        make_lead(cluster, slow, {"FLOTILLA_FAILPOINTS": "before-fetch=600000"})
+        cluster.wait_replicas_agree(101)
+        cluster.move(0, 101)
+        wait_for("the shard", lambda: cluster.query()["shards"] == [101], 120)
+        require("is to lead" in slow.log_text(), "it has lost its office otherwise")
+        require(cluster.contents() == keys, "contents differ")
+
+
+@check(["sqlite"], alone=NO_ELECTIONS)
+def a_source_that_has_lost_a_row_keeps_its_copy_until_that_member_is_stopped(engine):
+    with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "before-collect=600000"}) as cluster:
+        require(cluster.query()["shards"] == [100], "the shard begins at the target")
+        keys = {f"key{number}": f"value{number}" for number in range(60)}
+        cluster.put_many(list(keys.items()))
+        cluster.move(0, 101)
+        wait_for("the activation", lambda: cluster.query()["shards"] == [101])
+        cluster.wait_replicas_agree(100)
+        damaged = cluster.group(100)[0]
+        damaged.kill(signal.SIGTERM)
+        file, = glob.glob(f"{damaged.directory}/**/engine.db", recursive=True)
+        with contextlib.closing(sqlite3.connect(file, isolation_level=None)) as database:
+            tables = [name for name, in database.execute("SELECT name FROM sqlite_master WHERE type = 'table' AND name LIKE 'f%'")]
+            removed = sum(database.execute(f"DELETE FROM {table} WHERE substr(k, 2) = ?", [b"key7"]).rowcount for table in tables)
+        require(removed > 0, "the row wasn't found")
+        make_lead(cluster, damaged)
+        for node in cluster.group(101):
+            node.kill()
+        for node in cluster.group(101):
+            node.start()
+        wait_for("the alarm", lambda: "keeping both" in damaged.log_text(), 30)
+        require([move["phase"] for move in cluster.query()["moves"]] == ["Collecting"], f"{cluster.query()}")
+        damaged.kill(signal.SIGTERM)
+        wait_for("the move to end", lambda: cluster.query()["moves"] == [], 30)
+        require(cluster.contents() == keys, "contents differ")
 
 
 @check(["mixed"])

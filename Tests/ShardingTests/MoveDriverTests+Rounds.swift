@@ -17,32 +17,124 @@ extension MoveDriverTests {
         return bench
     }
 
-    /// Without its copy it couldn't apply the activation, and would have to give up its office.
-    @Test func noRoundEndsBeforeTheLeaderHasItsCopyHoweverLongThatTakes() throws {
+    /// Nodes 3 and 2 have their copies, in this order, and the leader hasn't answered.
+    func leaderIsLast() throws -> Bench {
         var bench = try copying()
         bench.pass(300)
-        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 3) }
-        for _ in 0..<20 {
-            bench.pass(590_000)
-            #expect(bench.count(where: isPrepare) == 0 && bench.count(where: isStage) == 1)
-            // The call has come to its end, or another leader's order is still being carried out.
-            try bench.answer(.failed(.init("being fetched", isBusy: true))) { isStage($0, of: 1) }
-            #expect(bench.count(where: isStage) == 0 && bench.driver.wakeAt <= bench.now + 200)
-            bench.pass(200)
-        }
-        #expect(bench.driver.running == [shard])
+        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
+        return bench
+    }
+
+    func isPassOffice(_ question: MoveQuestion) -> Bool { question == .passOffice(to: ReplicaID(3)) }
+
+    /// Without its copy it couldn't apply the activation.
+    @Test func theLeaderIsWaitedForLongerThanOthers() throws {
+        var bench = try leaderIsLast()
+        bench.pass(14_499)
+        #expect(bench.count(where: isPrepare) == 0 && bench.count(where: isPassOffice) == 0)
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 1) }
+        #expect(bench.count(where: isPrepare) == 1 && bench.count(where: isPassOffice) == 0)
+    }
+
+    @Test func aSlowLeaderPassesItsOfficeToWhoHadTheCopyFirst() throws {
+        var bench = try leaderIsLast()
+        bench.pass(14_499)
+        #expect(bench.driver.wakeAt == bench.now + 1)
+        bench.pass(1)
+        try bench.answer(.done, where: isPassOffice)
+        #expect(bench.count(where: isPrepare) == 0, "nothing is frozen while the office changes hands")
+    }
+
+    @Test func aLeaderThatWaitsBehindOtherCopiesIsNotTakenForSlow() throws {
+        var bench = try leaderIsLast()
+        try bench.answer(.failed(.init("being fetched", isBusy: true))) { isStage($0, of: 1) }
+        bench.pass(604_499)
+        #expect(bench.count(where: isPassOffice) == 0)
+        bench.pass(1)
+        #expect(bench.count(where: isPassOffice) == 1)
+    }
+
+    @Test func aLeaderThatCannotHaveACopyPassesItsOfficeAtOnce() throws {
+        var bench = try leaderIsLast()
+        try bench.answer(.failed(.init("full"))) { isStage($0, of: 1) }
+        #expect(bench.count(where: isPassOffice) == 1)
+    }
+
+    @Test func aLeaderWhoseOfficeNobodyTakesGoesOnWithoutACopy() throws {
+        var bench = try leaderIsLast()
+        bench.pass(14_500)
+        try bench.answer(.done, where: isPassOffice)
+        bench.pass(2_000)
+        try bench.answer(.prepared(PreparedShard(through: 6, bytes: 1 << 20), by: "a2"), where: isPrepare)
+        for member: UInt64 in [3, 2] { try bench.answer(.staged(isActivated: false)) { isStage($0, of: member) } }
+        bench.pass(20)
+        #expect(bench.count(where: isPrepare) == 1 && bench.count(where: isPassOffice) == 0)
+    }
+
+    @Test func aLeaderThatHasACopyKeepsItsOfficeThoughAPageHasFailed() throws {
+        var bench = try copying()
+        try stageAll(&bench)
+        try bench.answer(.prepared(PreparedShard(through: 6, bytes: 1 << 20), by: "a2"), where: isPrepare)
+        try bench.answer(.failed(.init("broken"))) { isStage($0, of: 1) }
+        for member: UInt64 in [3, 2] { try bench.answer(.staged(isActivated: false)) { isStage($0, of: member) } }
+        #expect(bench.count(where: isPrepare) == 1 && bench.count(where: isPassOffice) == 0)
+    }
+
+    @Test func noOfficeIsPassedWhileAnotherShardIsFrozen() throws {
+        var bench = try staging()
+        let frozen = bench.asks
+        bench.asks.removeAll { isStage($0.question) }
+        try bench.give(Self.map(8, moves: 2))
+        let other = ShardEpoch(shard: 1, epoch: 2)
+        try bench.answer(.leader("a2"), where: isLeader)
+        try bench.answer(.decision(nil)) { $0 == .decision(other) }
+        try bench.answer(.done) { $0 == .command(.expect(other)) }
+        try bench.answer(.prepared(PreparedShard(through: 5, bytes: 0), by: "a2"), where: isPrepare)
+        try bench.answer(.failed(.init("full"))) { isStage($0, of: 1) }
+        for member: UInt64 in [3, 2] { try bench.answer(.staged(isActivated: false)) { isStage($0, of: member) } }
+        bench.asks += frozen.filter { isStage($0.question) }
+        try stageAll(&bench)
+        #expect(bench.count(where: isPassOffice) == 0)
+        try bench.answer(.done, where: isActivate)
+        #expect(bench.count(where: isPassOffice) == 1)
+    }
+
+    @Test func aMemberThatIsBackIsAskedAgainWhileASlowOneKeepsTheQuorumWaiting() throws {
+        var bench = try copying()
+        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 1) }
+        try bench.answer(.failed(.init("refused"))) { isStage($0, of: 2) }
+        #expect(bench.driver.wakeAt <= bench.now + 1_000)
+        bench.pass(1_000)
+        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
+        bench.pass(2_000)
         #expect(bench.count(where: isPrepare) == 1)
     }
 
-    /// A leader whose disk is full holds nobody up: another one will lead.
-    @Test func aLeaderThatCannotHaveACopyIsNotWaitedFor() throws {
+    /// Two that fail in turn must not keep a try from ending.
+    @Test func aMemberThatKeepsFailingIsAskedOnlySoOften() throws {
         var bench = try copying()
+        for _ in 0..<7 {
+            try bench.answer(.failed(.init("refused"))) { isStage($0, of: 2) }
+            bench.pass(32_000)
+        }
+        #expect(bench.count { isStage($0, of: 2) } == 0)
+    }
+
+    /// Its successor may lack another shard, and give it back.
+    @Test func aMemberPassesItsOfficeOnceInAMove() throws {
+        var bench = try leaderIsLast()
         try bench.answer(.failed(.init("full"))) { isStage($0, of: 1) }
-        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
-        try bench.answer(.staged(isActivated: false)) { isStage($0, of: 3) }
-        #expect(bench.count(where: isPrepare) == 1)
+        bench.asks = []
+        bench.driver.observe(Self.leader(term: 7))
+        bench.pump()
+        try bench.answer(.leader("a2"), where: isLeader)
+        try bench.answer(.decision(nil)) { $0 == .decision(shard) }
+        try bench.answer(.done) { $0 == .command(.expect(shard)) }
+        try bench.answer(.prepared(PreparedShard(through: 5, bytes: 0), by: "a2"), where: isPrepare)
+        try bench.answer(.failed(.init("full"))) { isStage($0, of: 1) }
+        for member: UInt64 in [3, 2] { try bench.answer(.staged(isActivated: false)) { isStage($0, of: member) } }
+        #expect(bench.count(where: isPrepare) == 1 && bench.count(where: isPassOffice) == 0)
     }
 
     func pace(_ bench: Bench) -> CopyPace? {

@@ -316,6 +316,9 @@ final class MoveWorld {
         case .fetch(let order) where order.goal == .kept: try answer(.failed(.init("nothing is kept")))
         case .fetch(let order): try stage(order, at: replica, group, answer)
         case .handOver, .keep: try answer(.done)
+        case .passOffice:
+            if group.leader === replica { depose(group) }
+            try answer(.done)
         case .report(let shard, let event):
             try change(.report(shard: shard.shard, epoch: shard.epoch, event: event))
             try answer(.done)

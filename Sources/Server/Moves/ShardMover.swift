@@ -118,6 +118,9 @@ final class ShardMover: Sendable {
         case .stage(let order, let member):
             let isActivated = try await node.calls.stage(order, at: member, of: own, clusterID: node.clusterID)
             return .staged(isActivated: isActivated)
+        case .passOffice(let successor):
+            node.host?.transferLeadership(to: successor)
+            return .done
         case .report(let shard, let event):
             try await controllers.report(shard, event)
             return .done

@@ -17,7 +17,7 @@ public import RaftLog
 /// - `activate` is proposed only after a quorum of voters of one membership has said that it has staged the shard.
 /// - `collect` is asked for only after the log was read and has decided; for an activation after a quorum has applied it.
 /// - Of one shard and epoch one try is under way. Of one source only so many shards are copied, and so many collected
-///   (`MovePlaces`); what is frozen, decided or to be ended waits for neither.
+///   (`MovePlaces`); what is frozen or to be ended waits for no copy.
 public struct MoveDriver: Sendable {
     /// Commands that adopt shards, before their answers are awaited.
     private static let adoptionsAtOnce = 256
@@ -43,8 +43,6 @@ public struct MoveDriver: Sendable {
     public private(set) var map: ShardMap?
     /// The map's moves into this group.
     private var homeward: [(shard: ShardID, move: ShardMap.Move)] = []
-    /// The map's moves out of this group that are to end without arriving.
-    private var ending: [(shard: ShardID, move: ShardMap.Move)] = []
     private var effects = Effects()
 
     private var asked: [UInt64: (question: MoveQuestion, owner: Owner, until: Milliseconds)] = [:]
@@ -66,18 +64,12 @@ public struct MoveDriver: Sendable {
     private var tries = MoveTries()
     /// The log has said in this term which moves earlier leaders have begun.
     private var hasInherited = false
-    /// The map's moves out of this group that may still arrive.
-    private var outward: [(shard: ShardID, move: ShardMap.Move)] = []
-    /// Since when the map has had them.
-    private var outwardSince: [ShardEpoch: Milliseconds] = [:]
-    private var targets = TargetWatch(patience: Self.patienceDefault)
-    /// Staged here, or on their way here by an earlier map, and not decided.
-    private var undecided: Set<ShardEpoch> = []
+    private var endings: MoveEndings
     /// The map of whose endings the controller was last told, and when to look again.
     private var endedMap: UInt64?
     private var endingsAt: Milliseconds = 0
-    /// Shards that have gone from here, and the map gives back: said once.
-    private var gone: Set<ShardEpoch> = []
+    /// Shards that have gone from here, and begin here with nothing: said once.
+    private var begunEmpty: Set<ShardEpoch> = []
     private var missing: MissingShard?
     private var missingTried: MissingShard?
     private var missingAt: Milliseconds = 0
@@ -92,8 +84,8 @@ public struct MoveDriver: Sendable {
     package var limits = CopyLimits()
     /// How long a move may come no further before it is ended; `nil`: without end.
     public var patience: Milliseconds? {
-        get { targets.patience }
-        set { targets.patience = newValue }
+        get { endings.targets.patience }
+        set { endings.targets.patience = newValue }
     }
     /// A known defect that is put back, for the simulator to find.
     package var plant: MovePlant?
@@ -102,6 +94,7 @@ public struct MoveDriver: Sendable {
         own = group
         self.clusterID = clusterID
         self.standing = standing
+        endings = MoveEndings(of: group, patience: Self.patienceDefault)
         sweepAt = now + Self.sweepInterval
         sessionsAt = now + Self.sessionsInterval
     }
@@ -149,15 +142,11 @@ public struct MoveDriver: Sendable {
             if answer == .done { (sessionsAt, timeHasPassed) = (min(sessionsAt, now + Self.endingsRest), true) }
         case .sweep:
             guard case .undecided(let found) = answer else { return }
-            // Whoever leads looks at each; others only report what lies here now.
-            undecided = standing.leads ? undecided.union(found) : Set(found)
+            endings.hear(undecided: found, leads: standing.leads)
         case .endings: endingsAt = now + Self.restAfterFailure
         case .target(let gid):
-            if case .leader(.some) = answer {
-                targets.heard(hasLeader: true, gid, now: now)
-            } else {
-                targets.heard(hasLeader: false, gid, now: now)
-            }
+            let hasLeader = if case .leader(.some) = answer { true } else { false }
+            endings.targets.heard(hasLeader: hasLeader, gid, now: now)
         case .move(let shard, let attempt):
             guard var running = moves[shard], running.attempt == attempt else { return }
             let step = running.move.heard(answer, to: asked.question, standing.membership, now: now)
@@ -186,6 +175,7 @@ public struct MoveDriver: Sendable {
         // Those that end make room for others of their source.
         wakeMoves(now)
         beginCollecting(now)
+        passOffice(now)
         if standing.leads, let map { lead(map, now) }
         setAlarm(now)
         defer { effects = Effects() }
@@ -234,16 +224,8 @@ public struct MoveDriver: Sendable {
             return
         }
         map = next
-        undecided.formUnion(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) })
+        endings.hear(next, after: homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }, now: now)
         homeward = next.moves.filter { $0.move.to == own }
-        ending = next.moves.filter { $0.move.from == own && $0.move.phase.isEnding }
-        outward = next.moves.filter { $0.move.from == own && $0.move.phase == .moving }
-        let outwardSince = outwardSince
-        self.outwardSince = Dictionary(
-            uniqueKeysWithValues: outward.map { shard, move in
-                let shard = ShardEpoch(shard: shard, epoch: move.epoch)
-                return (shard, outwardSince[shard] ?? now)
-            })
         tries.keep(Set(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }))
         effects.map = next
         // What was read before the map came isn't judged by it.
@@ -317,7 +299,9 @@ public struct MoveDriver: Sendable {
         }
         for shard in given.prefix(Self.adoptionsAtOnce) {
             let epoch = ShardEpoch(shard: shard, epoch: map[shard].epoch)
-            if records[shard]?.state == .gone, gone.insert(epoch).inserted { effects.notes.append(.beginsEmpty(epoch)) }
+            if records[shard]?.state == .gone, begunEmpty.insert(epoch).inserted {
+                effects.notes.append(.beginsEmpty(epoch))
+            }
             ask(.command(.adopt(epoch, shardCount: map.shardCount)), .upkeep, now)
         }
     }
@@ -402,7 +386,8 @@ public struct MoveDriver: Sendable {
             else { continue }
             let begun = ShardMove(
                 shard, from: source, to: standing.id, shardCount: map.shardCount, aim: aim,
-                hasPlace: taken.mayCopy, limits: limits, plant: plant, now: now)
+                hasPlace: taken.mayCopy, hasOfferedOffice: tries.hasOfferedOffice(shard), limits: limits, plant: plant,
+                now: now)
             places[move.from]?.add(begun)
             lastID += 1
             moves[shard] = (begun, lastID)
@@ -425,23 +410,19 @@ public struct MoveDriver: Sendable {
         }
     }
 
-    private mutating func watchTargets(_ map: ShardMap, _ now: Milliseconds) {
-        for gid in targets.next(among: Set(outward.map(\.move.to)), now: now) where !isAsked(.target(gid)) {
-            ask(.leader(of: gid, at: map.groups[gid]?.addresses ?? []), .target(gid), now)
+    /// Not while a shard is frozen for this leader: the next one would begin that move at the top.
+    private mutating func passOffice(_ now: Milliseconds) {
+        let waiting = moves.filter(\.value.move.waitsToPassOffice).keys
+        guard !waiting.isEmpty, !moves.values.contains(where: { $0.move.step == .deciding }) else { return }
+        for shard in waiting.sorted(by: { ($0.shard, $0.epoch) < ($1.shard, $1.epoch) }) {
+            if let step = moves[shard]?.move.passOffice(now: now) { take(step, of: shard, now) }
         }
     }
 
-    /// Moves out of this group that are to end: by the map's word, or since nobody is there to take the shard.
-    private func unwanted(
-        in records: [ShardID: ShardRecord], _ now: Milliseconds
-    ) -> [(shard: ShardID, move: ShardMap.Move)] {
-        ending
-            + outward.filter { shard, move in
-                // A group that was silent before gets its time for each move: otherwise one would follow the other at once.
-                let since = outwardSince[ShardEpoch(shard: shard, epoch: move.epoch)] ?? now
-                return targets.isGivenUp(move.to, now: now) && patience.map { now >= since + $0 } ?? false
-                    && records[shard]?.state == .serving
-            }
+    private mutating func watchTargets(_ map: ShardMap, _ now: Milliseconds) {
+        for gid in endings.targetsToAsk(now: now) where !isAsked(.target(gid)) {
+            ask(.leader(of: gid, at: map.groups[gid]?.addresses ?? []), .target(gid), now)
+        }
     }
 
     /// Moves that end without arriving (docs/adr/0028-a-move-ends-where-it-is-decided.md). What this group is to bring home
@@ -456,10 +437,9 @@ public struct MoveDriver: Sendable {
             tries.endRest(shard)
         }
         guard let records, !isAsked(.upkeep) else { return }
-        let ending = unwanted(in: records, now)
-        for command in endings(map, records, ending, now).prefix(Self.adoptionsAtOnce) {
-            ask(.command(command), .upkeep, now)
-        }
+        let ending = endings.unwanted(in: records, now)
+        let commands = endings.commands(map, records, ending, plant: plant, notes: &effects.notes)
+        for command in commands.prefix(Self.adoptionsAtOnce) { ask(.command(command), .upkeep, now) }
         guard !isAsked(.upkeep), !isAsked(.endings), now >= endingsAt || endedMap != map.number else { return }
         endedMap = map.number
         var isWaiting = false
@@ -476,49 +456,6 @@ public struct MoveDriver: Sendable {
         endingsAt = now + Self.reportRest
         self.records = nil
         recordsAt = endingsAt
-    }
-
-    /// What the log must say of moves that the map ends or has ended.
-    private mutating func endings(
-        _ map: ShardMap, _ records: [ShardID: ShardRecord], _ ending: [(shard: ShardID, move: ShardMap.Move)],
-        _ now: Milliseconds
-    ) -> [GroupCommand] {
-        var commands: [GroupCommand] = []
-        for (number, move) in ending {
-            let shard = ShardEpoch(shard: number, epoch: move.epoch)
-            switch records[number]?.state {
-            case .serving where records[number]?.rejectedEpoch ?? 0 < move.epoch:
-                if move.phase == .moving { effects.notes.append(.nobodyTakes(shard, move.to)) }
-                commands.append(.abandon(shard))
-            case .frozen where plant == .abandonsFrozen: commands.append(.abandon(shard))
-            // The controller has heard of the target's word.
-            case .frozen(_, shard.epoch) where move.phase == .rejected: commands.append(.unfreeze(shard))
-            default: break
-            }
-        }
-        for (number, record) in records.sorted(by: { $0.key < $1.key }) {
-            guard let row = map.row(number), row.gid == own else { continue }
-            let shard = ShardEpoch(shard: number, epoch: row.epoch)
-            switch record.state {
-            case _ where row.isBlank && record.beginsAnew(under: row.epoch): break
-            // Also if the next move has begun: it can't be prepared before.
-            case .frozen(_, let epoch) where epoch < row.epoch: commands.append(.thaw(shard))
-            case _ where row.move != nil: break
-            // So that a try of the overruled target that comes late finds the epoch used up.
-            case .serving where max(record.epoch, record.rejectedEpoch) < row.epoch: commands.append(.thaw(shard))
-            case .gone where record.epoch < row.epoch && !row.isBlank && gone.insert(shard).inserted:
-                effects.notes.append(.goneFromHere(shard))
-            default: break
-            }
-        }
-        // Whatever is staged for them goes once the log has rejected them, on every member.
-        for shard in undecided.sorted(by: { ($0.shard, $0.epoch) < ($1.shard, $1.epoch) }) {
-            guard let row = map.row(shard.shard), max(row.epoch, row.move?.epoch ?? 0) >= shard.epoch else { continue }
-            if row.move?.epoch == shard.epoch, row.move?.to == own { continue }
-            undecided.remove(shard)
-            if row.gid != own || row.epoch != shard.epoch { commands.append(.reject(shard)) }
-        }
-        return commands
     }
 
     /// Where the shard comes from; nobody, if what that group had was given up. `nil`: the map doesn't know the group.
@@ -619,8 +556,8 @@ public struct MoveDriver: Sendable {
         if standing.leads {
             at(recordsAt)
             at(reportAt)
-            if !ending.isEmpty { at(endingsAt) }
-            if !outward.isEmpty, let time = targets.wakeAt { at(time) }
+            if endings.areOrdered { at(endingsAt) }
+            if let time = endings.wakeAt { at(time) }
             if let time = tries.wakeAt(after: now) { at(time) }
             for running in moves.values { if let time = running.move.wakeAt(standing.membership) { at(time) } }
         }

@@ -29,6 +29,8 @@ public enum MoveQuestion: Sendable, Equatable {
     case handOver(ShardEpoch, at: SourceGroup)
     /// Have a member of the own group stage a shard: `staged`.
     case stage(StageOrder, at: Member)
+    /// Have another member of the own group lead. Whatever comes of it.
+    case passOffice(to: ReplicaID)
     /// Tell the controller how far a move is: `done`.
     case report(ShardEpoch, ControllerCommand.MoveEvent)
     /// Tell the controller who is in this group: `done`.
@@ -51,7 +53,8 @@ public enum MoveQuestion: Sendable, Equatable {
     /// (nodes that are silent are given up in seconds); this one is for answers that are lost altogether.
     var patience: Milliseconds {
         switch self {
-        case .map, .records, .decision, .command, .leader, .sessions, .report, .reportGroup, .handOver: 60_000
+        case .map, .records, .decision, .command, .leader, .sessions, .report, .reportGroup, .handOver, .passOffice:
+            60_000
         // A scan of a whole shard, at whichever of the source's nodes leads.
         case .prepare, .freeze, .collect: 600_000
         // A copy of a whole shard or group, which ends by itself when its sender or its receiver falls silent: whoever asked
@@ -129,6 +132,8 @@ public enum MoveAnswer: Sendable, Equatable {
 public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
     case bringing(ShardEpoch, from: GroupID)
     case freezing(ShardEpoch, from: GroupID, bytesLeft: UInt64)
+    /// A quorum has a copy, and the leader hasn't.
+    case passesOffice(ShardEpoch, to: ReplicaID)
     /// The source has no leader, and isn't needed.
     case isAllHere(ShardEpoch)
     case arrived(ShardEpoch, from: GroupID, ShardHashes, MoveTimes)
@@ -163,6 +168,8 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
         case .bringing(let shard, let gid): "bringing shard \(shard.shard) from group \(gid)"
         case .freezing(let shard, let gid, let bytes):
             "shard \(shard.shard) is copied, and is to be frozen in group \(gid) with \(bytes) bytes to follow"
+        case .passesOffice(let shard, let successor):
+            "a majority has copied shard \(shard.shard), and this node hasn't: node \(successor) is to lead"
         case .isAllHere(let shard):
             "the source of shard \(shard.shard) is away, and all that it has frozen is here: the move goes on without it"
         case .arrived(let shard, _, let hashes, let times): "shard \(shard.shard) is here: \(hashes.user); ms: \(times)"

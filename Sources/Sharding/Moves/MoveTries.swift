@@ -17,6 +17,7 @@ struct MoveTries: Sendable {
         var timeInVain: Milliseconds?
         var hasCopied = false
         var mayBeFrozen = false
+        var hasOfferedOffice = false
         var restsUntil: Milliseconds = 0
         var lookAt: Milliseconds = 0
         var lookRest = lookRests.lowerBound
@@ -69,6 +70,7 @@ struct MoveTries: Sendable {
         // A long copy goes on in the next try from where it was, so no single one ends a move.
         let time = min(now - min(now, move.times.began), (patience ?? .max) / 4)
         var past = pasts[move.shard] ?? Past()
+        past.hasOfferedOffice = move.hasOfferedOffice
         let hasCopied = move.times[.copied] != nil
         // The first try that has brought a copy wasn't in vain: the next one follows it, and has it from the beginning.
         past.timeInVain = hasCopied && !past.hasCopied ? 0 : past.timeInVain.map { $0 + time } ?? 0
@@ -83,6 +85,8 @@ struct MoveTries: Sendable {
     func rests(_ shard: ShardEpoch, now: Milliseconds) -> Bool { now < pasts[shard]?.restsUntil ?? 0 }
 
     func mayBeFrozen(_ shard: ShardEpoch) -> Bool { pasts[shard]?.mayBeFrozen ?? false }
+
+    func hasOfferedOffice(_ shard: ShardEpoch) -> Bool { pasts[shard]?.hasOfferedOffice ?? false }
 
     /// Its source is to be asked whether it serves the shard.
     func wantsLook(_ shard: ShardEpoch, now: Milliseconds) -> Bool {

@@ -15,11 +15,14 @@ internal import RaftLog
 /// The source serves while its shard is copied. The first round brings a copy to every member, each later one what has
 /// changed meanwhile; once little is left the shard is frozen for that. Where writers are faster than the copy they are
 /// slowed, further from round to round, so that it ends. If what is left can't be had after the freeze, the move is rejected
-/// and the source serves on.
+/// and the source serves on. A leader that can't keep up with a quorum passes its office to one of them before the freeze.
 ///
 /// The decision is the log's. The source's copy is collected only after it: once a quorum has mapped the shard, since
 /// until then that copy is what a member that lacks it falls back on. For those that are away the leader keeps its files.
 struct ShardMove: Sendable {
+    /// If it still leads after that, it goes on without a copy of its own.
+    private static let successorWait: Milliseconds = 2_000
+
     let shard: ShardEpoch
     /// Who leads the target.
     private let own: ReplicaID
@@ -33,6 +36,8 @@ struct ShardMove: Sendable {
     let hasPlace: Bool
     /// It decides by what an earlier try has staged, and has heard nothing from the source.
     private var isWithoutSource = false
+    /// Once in a move: two members that each lack another shard must not hand it to and fro.
+    private(set) var hasOfferedOffice: Bool
     private(set) var times: MoveTimes
 
     /// What it is to bring about, unless the shard has arrived already.
@@ -50,6 +55,8 @@ struct ShardMove: Sendable {
         case expecting
         case preparing(CopyProgress)
         case copying(CopyProgress, StagingRound)
+        /// `until` is `nil` before it has begun.
+        case passingOffice(CopyProgress, to: ReplicaID, until: Milliseconds?)
         case freezing(CopyProgress)
         case rejecting(MoveNote?)
         case staging(FrozenShard, StagingRound)
@@ -79,13 +86,15 @@ struct ShardMove: Sendable {
     /// The first question is who leads the source.
     init(
         _ shard: ShardEpoch, from source: SourceGroup, to own: ReplicaID, shardCount: Int, aim: Aim = .arrive,
-        hasPlace: Bool = true, limits: CopyLimits = CopyLimits(), plant: MovePlant? = nil, now: Milliseconds
+        hasPlace: Bool = true, hasOfferedOffice: Bool = false, limits: CopyLimits = CopyLimits(),
+        plant: MovePlant? = nil, now: Milliseconds
     ) {
         times = MoveTimes(began: now)
         self.limits = limits
         self.plant = plant
         self.aim = aim
         self.hasPlace = hasPlace
+        self.hasOfferedOffice = hasOfferedOffice
         self.shard = shard
         self.own = own
         self.source = source
@@ -99,6 +108,7 @@ struct ShardMove: Sendable {
         switch phase {
         case .preparing(let copy) where copy.rounds == 0 && hasPlace: .bringing(shard, from: from)
         case .staging where isWithoutSource: .isAllHere(shard)
+        case .passingOffice(_, let successor, _): .passesOffice(shard, to: successor)
         case .rejecting(let reason): reason
         case .freezing: .freezing(shard, from: from, bytesLeft: bytesLeft)
         default: nil
@@ -111,7 +121,8 @@ struct ShardMove: Sendable {
     var step: NodeStatus.Arrival.Step {
         switch phase {
         case .findingSource, .lookingUp, .expecting: aim == .arrive ? .copying : .ending
-        case .preparing(let copy), .copying(let copy, _): copy.rounds > 1 ? .following : .copying
+        case .preparing(let copy), .copying(let copy, _), .passingOffice(let copy, _, _):
+            copy.rounds > 1 ? .following : .copying
         case .freezing, .staging, .activating: .deciding
         case .rejecting, .reportingRejection, .collecting(.rejected), .reportingEnd(.rejected): .ending
         case .reportingActivation, .awaitingActivation, .queued, .keeping, .collecting(.activated),
@@ -153,6 +164,16 @@ struct ShardMove: Sendable {
         return .ask([.keep(order(.all(hashes)), for: lacking)])
     }
 
+    /// Nothing more comes of it before `passOffice`.
+    var waitsToPassOffice: Bool { if case .passingOffice(_, _, nil) = phase { true } else { false } }
+
+    mutating func passOffice(now: Milliseconds) -> Step {
+        guard case .passingOffice(let copy, let successor, nil) = phase else { return .wait }
+        hasOfferedOffice = true
+        phase = .passingOffice(copy, to: successor, until: now + Self.successorWait)
+        return .ask([.passOffice(to: successor)])
+    }
+
     /// A quorum of the target has applied the activation.
     private var isSafeAtTarget: Bool {
         if case .keeping = phase { return true }
@@ -164,6 +185,7 @@ struct ShardMove: Sendable {
         switch phase {
         case .copying(_, let round), .staging(_, let round): round.wakeAt
         case .awaitingActivation(_, let round): round.wakeAt(in: membership)
+        case .passingOffice(_, _, let until): until
         default: nil
         }
     }
@@ -174,6 +196,7 @@ struct ShardMove: Sendable {
         case .copying(let copy, let round): afterCopying(copy, round, now: now)
         case .staging(let frozen, let round): afterStaging(frozen, round, now: now)
         case .awaitingActivation(let hashes, let round): afterActivation(hashes, round, membership, now: now)
+        case .passingOffice(let copy, _, let until?) where now >= until: askToPrepare(copy)
         default: .wait
         }
     }
@@ -184,6 +207,7 @@ struct ShardMove: Sendable {
         defer { noteTime(now) }
         // Who waits at the source hears of it by the map as well.
         if case .handOver = question { return .wait }
+        if case .passOffice = question { return .wait }
         if case .stage(let order, let member) = question {
             return heard(answer, to: order.goal, of: member, membership, now: now)
         }
@@ -328,14 +352,18 @@ struct ShardMove: Sendable {
         case .open: return askAgain(late)
         // Another try would copy the same again.
         case .tooFew: return round.isRuledOutByDamage ? reject(.copyDiffers(shard, from: from)) : obstacle(round)
-        case .enough: return askToPrepare(copy)
+        case .enough:
+            guard let successor = round.successor else { return askToPrepare(copy) }
+            phase = .passingOffice(copy, to: successor, until: nil)
+            return .wait
         }
     }
 
     private func round(
         _ membership: Membership, _ patience: StagingRound.Patience, now: Milliseconds
     ) -> StagingRound {
-        StagingRound(membership, ledBy: own, now: now, patience: patience, plant: plant)
+        let leader = hasOfferedOffice && patience != .frozen ? nil : own
+        return StagingRound(membership, ledBy: leader, now: now, patience: patience, plant: plant)
     }
 
     private func askAgain(_ members: [Member]) -> Step {

@@ -3,13 +3,13 @@ internal import RaftLog
 
 /// Every member of a target group has been asked to stage a shard: when is that enough, and when is it too few?
 ///
-/// Whoever leads is waited for: a leader that can't apply the activation has to give up its office.
+/// Whoever leads is waited for longer than others: without the shard it has to give up its office.
 struct StagingRound: Sendable {
     /// How long the last members are waited for once a quorum has the shard.
     enum Patience: Sendable {
-        /// As long as the quorum took, and a second: a whole copy is on its way. The leader as long as it takes.
+        /// As long as the quorum took, and a second: a whole copy is on its way.
         case long
-        /// Those that are a moment behind: more changes with every moment. The leader as long as it takes.
+        /// Those that are a moment behind: more changes with every moment.
         case short
         /// The leader, for less than an election takes, and nobody else: nobody serves the shard.
         case frozen
@@ -28,6 +28,14 @@ struct StagingRound: Sendable {
     private static let laggardsWait: Milliseconds = 1_000
     private static let shortWait: Milliseconds = 20
     private static let leaderWait: Milliseconds = 500
+    /// While the shard is served the leader has so many times as long as a quorum took, and `slowLeaderWait`. It alone gives way
+    /// to clients, and rests for up to twelve times as long as it works: that must not cost it its office.
+    private static let slowLeaderFactor: Milliseconds = 16
+    private static let slowLeaderWait: Milliseconds = 10_000
+    /// Instead, for one that waits for its turn behind other copies.
+    private static let queuedLeaderWait: Milliseconds = 600_000
+    /// A member that has failed is asked again after these, as long as there is no quorum: it may be back before a slow one is done.
+    private static let failureRests: [Milliseconds] = [1_000, 2_000, 4_000, 8_000, 16_000, 32_000]
     private static let pause: Milliseconds = 200
     /// No quorum is waited for any longer while nobody serves the shard: its source can.
     private static let frozenWait: Milliseconds = 10_000
@@ -36,18 +44,20 @@ struct StagingRound: Sendable {
     /// Voters that must have the shard.
     private let needed: Int
     private let began: Milliseconds
-    private let leader: ReplicaID
+    /// `nil`: it is waited for as any other member is.
+    private let leader: ReplicaID?
+    private var leaderWasQueued = false
     private let patience: Patience
     private var waiting: Set<ReplicaID>
-    /// Those that are fetching, and when they are to be asked again.
+    /// Those that are fetching or have failed, and when they are to be asked again.
     private var restsUntil: [ReplicaID: Milliseconds] = [:]
+    private var failures: [ReplicaID: Int] = [:]
     private(set) var staged: [Member] = []
     private var damagedVoters = 0
-    /// Once a quorum has it: the others are waited for until then.
-    private var end: Milliseconds?
+    private var quorumAt: Milliseconds?
 
     init(
-        _ membership: Membership, ledBy leader: ReplicaID, now: Milliseconds, patience: Patience,
+        _ membership: Membership, ledBy leader: ReplicaID?, now: Milliseconds, patience: Patience,
         plant: MovePlant? = nil
     ) {
         self.membership = membership
@@ -64,19 +74,24 @@ struct StagingRound: Sendable {
         guard waiting.contains(member.id) else { return }
         if word == .isFetching {
             restsUntil[member.id] = now + Self.pause
+            if member.id == leader { leaderWasQueued = true }
             return
         }
         waiting.remove(member.id)
         restsUntil[member.id] = nil
         if word == .hasDamaged, member.standing == .voter { damagedVoters += 1 }
+        if word == .failed, member.standing == .voter { rest(member.id, now: now) }
         guard word == .hasIt else { return }
         staged.append(member)
-        guard end == nil, stagedVoters >= needed else { return }
-        switch patience {
-        case .long: end = now + (now - began) + Self.laggardsWait
-        case .short: end = now + Self.shortWait
-        case .frozen: end = now + Self.leaderWait
-        }
+        guard quorumAt == nil, stagedVoters >= needed else { return }
+        quorumAt = now
+        restsUntil = restsUntil.filter { [waiting] in waiting.contains($0.key) }
+    }
+
+    private mutating func rest(_ id: ReplicaID, now: Milliseconds) {
+        let count = failures[id, default: 0]
+        guard patience != .frozen, quorumAt == nil, count < Self.failureRests.count else { return }
+        (failures[id], restsUntil[id]) = (count + 1, now + Self.failureRests[count])
     }
 
     func verdict(now: Milliseconds) -> Verdict {
@@ -90,7 +105,7 @@ struct StagingRound: Sendable {
             return stagedVoters + hoped < needed ? .tooFew : .open
         }
         return switch patience {
-        case .long, .short: waiting.isEmpty || now >= end && !lacksLeader ? .enough : .open
+        case .long, .short: waiting.isEmpty || now >= end ? .enough : .open
         case .frozen: !lacksLeader || now >= end ? .enough : .open
         }
     }
@@ -98,7 +113,28 @@ struct StagingRound: Sendable {
     /// Whatever the others say. One bad disk and a failure that passes don't end a move.
     var isRuledOutByDamage: Bool { membership.voters.count - damagedVoters < needed }
 
-    private var lacksLeader: Bool { waiting.contains(leader) }
+    /// Who should lead instead, if the leader is still at it or has failed to get a first copy: the voter that had it first.
+    var successor: ReplicaID? {
+        guard let leader, lacksLeader || patience == .long && !staged.contains(where: { $0.id == leader }) else {
+            return nil
+        }
+        return staged.first { $0.standing == .voter }?.id
+    }
+
+    private var lacksLeader: Bool { leader.map(waiting.contains) ?? false }
+
+    /// Once a quorum has it: the others are waited for until then.
+    private var end: Milliseconds? {
+        guard let quorumAt else { return nil }
+        let took = quorumAt - began
+        return switch patience {
+        case .frozen: quorumAt + Self.leaderWait
+        case _ where lacksLeader:
+            began + took * Self.slowLeaderFactor + (leaderWasQueued ? Self.queuedLeaderWait : Self.slowLeaderWait)
+        case .long: quorumAt + took + Self.laggardsWait
+        case .short: quorumAt + Self.shortWait
+        }
+    }
 
     /// Until then a quorum must have the shard.
     private var patienceEnd: Milliseconds? { patience == .frozen ? began + Self.frozenWait : nil }
@@ -107,14 +143,12 @@ struct StagingRound: Sendable {
     mutating func next(now: Milliseconds) -> [Member] {
         let next = membership.members.filter { member in restsUntil[member.id].map { $0 <= now } ?? false }
         for member in next { restsUntil[member.id] = nil }
+        waiting.formUnion(next.map(\.id))
         return next
     }
 
     /// When a member is to be asked again, or the last ones have been waited for.
-    var wakeAt: Milliseconds? {
-        let end = patience != .frozen && lacksLeader ? nil : end ?? patienceEnd
-        return (restsUntil.values + [end].compactMap(\.self)).min()
-    }
+    var wakeAt: Milliseconds? { (restsUntil.values + [end ?? patienceEnd].compactMap(\.self)).min() }
 
     private var stagedVoters: Int { staged.count { $0.standing == .voter } }
 }

@@ -145,6 +145,9 @@ extension World {
             ask(.stage(order, life: member.incarnation), at: to, by: node, within: Self.stagePatience) {
                 world, result in try hear(&world, Self.answer(result))
             }
+        case .passOffice(let successor):
+            post(.transfer(successor), to: node)
+            try hear(&self, .done)
         case .report(let shard, let event):
             let command = ControllerCommand.report(shard: shard.shard, epoch: shard.epoch, event: event)
             try report(command, by: node, hear)
