@@ -337,32 +337,30 @@ def keys_and_values_are_the_bytes_that_were_typed(engine):
 
 # What is refused as usage, and a part of the sentence: the numbers that are taken, or what an address is.
 MISTAKES = [
-    *((f"kv get k --timeout={time}", "0.1 to 86400") for time in ("nan", "inf", "-inf", "1e20", "-1", "0", "abc", "")),
-    *((f"bench cluster --seconds={time}", "0.1 to 86400") for time in ("nan", "inf", "1e20", "-1")),
-    ("bench cluster --key-space=0", "1 to 1000000000"), ("bench cluster --key-space=-1", "1 to 1000000000"),
-    ("bench cluster --count=0", "1 to 1000000000"), ("bench cluster --streams=0", "1 to 256"),
-    ("bench cluster --streams=9223372036854775807", "1 to 256"), ("bench cluster --value-size=0", "1 to 8388608"),
-    ("bench cluster --clients=0", "1 to 1024"), ("bench count 0", "1 to 1000000000"), ("bench count 5 0", "1 to 1024"),
+    *((f"kv get k --timeout={time}", "greater than 0") for time in ("nan", "inf", "-inf", "-1", "0", "abc", "")),
+    *((f"bench cluster --seconds={time}", "greater than 0") for time in ("nan", "inf", "-1")),
+    ("bench cluster --key-space=0", "at least 1"), ("bench cluster --key-space=-1", "at least 1"),
+    ("bench cluster --count=0", "at least 1"), ("bench cluster --streams=0", "at least 1"),
+    ("bench cluster --value-size=0", "1 to 8388608"),
+    ("bench cluster --clients=0", "1 to 1024"), ("bench count 0", "at least 1"), ("bench count 5 0", "1 to 1024"),
     ("bench engines --seconds=nan", "0.01 to 600"), ("bench engines --fill-mib=9223372036854775807", "1 to 65536"),
     ("local --base-port=9223372036854775807", "1 to "), ("local --base-port=-9223372036854775808", "1 to "),
     ("local --base-port=9223372036854775808", "65535"), ("local --base-port=0", "1 to "),
     ("local --groups=9223372036854775807", "1 to 32"), ("local --replicas=0", "1 to 9"), ("local --shards=0", "1 to 1024"),
-    ("local --data-dir=", "--data-dir"), ("local --retain=18446744073709551615", "0 to 1000000000000"), ("local --dashboard-port=65536", "0 to 65535"),
+    ("local --data-dir=", "--data-dir"), ("local --dashboard-port=65536", "0 to 65535"),
     ("dashboard --port=-1", "0 to 65535"), ("dashboard --update-interval=nan", "100ms to 1m"),
-    ("kv scan --limit=0", "1 to 100000000"), ("kv scan --limit=-5", "1 to 100000000"), ("kv scan --limit=x", "1 to 100000000"),
-    ("kv scan --start=b --end=a", "--start is behind --end"),
+    ("kv scan --limit=-5", "at least 0"), ("kv scan --limit=x", "at least 0"),
     ("controller serve --id=0 --cluster=a:1 --db=d --shards=1025", "1 to 1024"),
     ("controller serve --id=18446744073709551615 --cluster=a:1 --db=d", "nodes 0 to 0"),
     ("group serve --gid=1 --id=0 --cluster=a:1 --db=d --http-port=-1", "0 to 65535"),
-    ("group serve --gid=1 --id=0 --cluster=a:1 --db=d --retain=18446744073709551615", "0 to 1000000000000"),
     ("group serve --gid=0 --id=0 --cluster=a:1 --db=d", "--gid 0"),
     ("group serve --gid=1 --id=0 --cluster=a --db=d", "HOST:PORT"),
     ("group serve --gid=1 --id=0 --cluster=a:1 --db=d --controllers=,", "HOST:PORT"),
     ("group serve --gid=1 --id=0 --cluster=a:1 --db=d --listen=a", "IP:PORT"),
-    ("backup create --out=o --controllers=a:1 --move-timeout=-1", "0 to 86400"),
+    ("backup create --out=o --controllers=a:1 --move-timeout=-1", "at least 0"),
     ("backup create --out=o --controllers=a:0", "HOST:PORT"), ("backup create --out=o --controllers=,", "HOST:PORT"),
     ("snapshot keys dir --timeout=nan", "0.1 to 86400"), ("snapshot keys dir --memory=0", "128 to 1048576"),
-    ("snapshot keys dir --limit=0", "1 to 1000000000"), ("snapshot diff a b --limit=-1", "0 to 1000000"),
+    ("snapshot keys dir --limit=0", "at least 1"), ("snapshot diff a b --limit=-1", "at least 0"),
     ("snapshot inspect dir --biggest=-1", "0 to 1000"), ("snapshot save --out=o --endpoint=a", "HOST:PORT"),
     ("snapshot restore --from=a --into=a:1 --prefix=p --rate=nan", "0.1 to 1000000000"),
     ("snapshot restore --from=a --into=a:1 --prefix=p --timeout=nan", "0.1 to 86400"),
@@ -538,12 +536,12 @@ def a_batch_answers_every_line(engine):
         code, out, err = cluster.cli("kv", "batch", "--in-order", stdin=lines)
         found = out.split(b"\n")
         require(code == 64 and found.pop() == b"" and len(found) == 9, f"exit {code}: {out} {err}")
-        require(found[2].startswith(b"error: the line is empty") and b'"nonsense" is no operation' in found[4], f"{out}")
+        require(found[2] == b"" and b'"nonsense" is no operation' in found[4], f"{out}")
         require([found[place] for place in (0, 1, 3, 5, 6, 7, 8)] == [b"OK", b"1", b"1", b"OK", b"2", b"OK", b"-v"], f"{out}")
         require(cluster.run("kv", "get", "a") == b"2\n", "the carriage return is in the value")
         code, out, err = cluster.cli("kv", "batch", "--in-order", "-w", "json", stdin=lines)
         rows = [json.loads(line) for line in out.splitlines()]
-        require(code == 64 and [row["exitCode"] for row in rows] == [0, 0, 64, 0, 64, 0, 0, 0, 0], f"exit {code}: {rows}")
+        require(code == 64 and [row["exitCode"] for row in rows] == [0, 0, 0, 0, 64, 0, 0, 0, 0], f"exit {code}: {rows}")
         # Lines wait for nobody: each has its answer before the next one comes, also in a pipe.
         process = subprocess.Popen(
             [PROGRAM, "kv", "batch"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment(cluster))

@@ -22,25 +22,24 @@ import Verbs
         check(Flotilla.self)
     }
 
-    @Test(arguments: ["nan", "inf", "-inf", "1e20", "-1", "0", "86401", "abc", "''"])
+    @Test(arguments: ["nan", "inf", "-inf", "-1", "0", "abc", "''"])
     func timesHaveARange(_ time: String) throws {
         for words in ["kv get k --timeout=", "snapshot keys dir --timeout=", "bench cluster --seconds="] {
             let sentence = try #require(refusal(words + (time == "''" ? "" : time)))
-            #expect(sentence.contains("0.1 to 86400"), "\(sentence)")
+            #expect(sentence.contains(words.hasPrefix("snapshot") ? "0.1 to 86400" : "greater than 0"), "\(sentence)")
         }
     }
 
     @Test(arguments: [
-        ("bench cluster --key-space=0", "1 to 1000000000"), ("bench cluster --count=-1", "1 to 1000000000"),
-        ("bench cluster --streams=0", "1 to 256"), ("bench cluster --value-size=0", "1 to 8388608"),
-        ("bench cluster --clients=16,,4", "1 to 1024"), ("bench count 0", "1 to 1000000000"),
+        ("bench cluster --key-space=0", "at least 1"), ("bench cluster --count=-1", "at least 1"),
+        ("bench cluster --streams=0", "at least 1"), ("bench cluster --value-size=0", "1 to 8388608"),
+        ("bench cluster --clients=16,x,4", "1 to 1024"), ("bench count 0", "at least 1"),
         ("bench count 1 1025", "1 to 1024"), ("local --base-port=9223372036854775807", "1 to "),
         ("local --base-port=9223372036854775808", "65535"), ("local --base-port=0", "1 to "),
         ("local --base-port=65000 --groups=32", "1 to 62333"), ("local --groups=0", "1 to 32"),
-        ("local --retain=18446744073709551615", "0 to 1000000000000"), ("local --dashboard-port=-1", "0 to 65535"),
+        ("local --dashboard-port=-1", "0 to 65535"),
         ("dashboard --port=65536", "0 to 65535"), ("dashboard --update-interval=1h", "100ms to 1m"),
-        ("kv scan --limit=0", "1 to 100000000"), ("kv scan --limit=-5", "1 to 100000000"),
-        ("kv scan --limit=9223372036854775807", "1 to 100000000"),
+        ("kv scan --limit=-5", "at least 0"),
         ("controller serve --id=0 --cluster=a:1 --db=d --shards=0", "1 to 1024"),
         ("controller serve --id=1 --cluster=a:1 --db=d", "0 to 0"),
         ("controller weight 100=-1", "0 to 1000"), ("controller weight 100=1.0001", "0 to 1000"),
@@ -48,9 +47,9 @@ import Verbs
         ("controller history --last=0", "1 to 4096"), ("controller rebalance --at-once=0", "1 to 64"),
         ("controller rebalance --within=0", "1 to 100"), ("controller rebalance --sample=0", "1 to 3600"),
         ("controller serve --id=0 --cluster=a:1 --db=d --http-port=65536", "0 to 65535"),
-        ("backup create --out=o --controllers=a:1 --move-timeout=-1", "0 to 86400"),
-        ("backup create --out=o --controllers=a:1 --move-timeout=9223372036854775807", "0 to 86400"),
-        ("snapshot diff a b --limit=-1", "0 to 1000000"), ("snapshot keys dir --limit=0", "1 to 1000000000"),
+        ("backup create --out=o --controllers=a:1 --move-timeout=-1", "at least 0"),
+        ("snapshot diff a b --limit=-1", "at least 0"), ("snapshot keys dir --limit=0", "at least 1"),
+        ("snapshot keys dir --timeout=86401", "0.1 to 86400"),
         ("snapshot inspect dir --biggest=1001", "0 to 1000"), ("snapshot keys dir --memory=0", "128 to 1048576"),
         ("snapshot restore --from=a --into=a:1 --prefix=p --rate=nan", "0.1 to 1000000000"),
         ("snapshot restore --from=a --into=a:1 --prefix=p --timeout=nan", "0.1 to 86400"),
@@ -93,10 +92,6 @@ import Verbs
         ] {
             #expect(refusal(words) == nil, "\(words)")
         }
-    }
-
-    @Test func bounds() {
-        #expect(refusal("kv scan --start=b --end=a")?.contains("--start is behind --end") == true)
     }
 
     @Test func aKeyWithADashIsTakenForAnOption() {

@@ -16,6 +16,18 @@ package func require<Number: Comparable>(
         "\(option) takes \(shown(range.lowerBound)) to \(shown(range.upperBound))\(unit), not \(number).")
 }
 
+/// Throws a usage error if `number` is below `minimum`.
+package func require(_ option: String, _ number: Int, atLeast minimum: Int) throws(ValidationError) {
+    if number < minimum { throw ValidationError("\(option) must be at least \(minimum), not \(number).") }
+}
+
+/// Throws a usage error unless `seconds` is finite and positive.
+package func require(_ option: String, positiveSeconds seconds: Double) throws(ValidationError) {
+    guard seconds.isFinite, seconds > 0 else {
+        throw ValidationError("\(option) must be a number of seconds greater than 0, not \(seconds).")
+    }
+}
+
 /// "86400" for 86400.0.
 private func shown(_ number: some Comparable) -> String {
     let text = "\(number)"
@@ -45,10 +57,8 @@ package func addressList(_ text: some StringProtocol, _ option: String) throws(V
 package enum ArgumentLimits {
     /// A tenth of a second, since less is no time to reach anybody, to a day.
     package static let seconds = 0.1...86_400.0
-    /// Operations or keys: more than any run has, and sums of them are still numbers.
-    package static let count = 1...1_000_000_000
+    /// Longer durations are clamped to this (about 3 years), so that deadlines cannot overflow.
+    package static let waitSecondsMax: Double = 99_999_999
     package static let port = 0...65_535
     package static let shards = 1...Limits.shardCountMax
-    /// Log entries: as much as keeping all.
-    package static let entries: ClosedRange<UInt64> = 0...1_000_000_000_000
 }

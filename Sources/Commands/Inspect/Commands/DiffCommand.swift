@@ -15,7 +15,7 @@ public struct DiffCommand: ReadingCommand {
     var a: String
     @Argument(help: "Another one.", transform: ArgumentText.plain) var b: String
     @OptionGroup var selected: SelectionOptions
-    @Option(help: "List at most so many keys that differ, 0 to 1000000; all are counted.") var limit = 100
+    @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
@@ -23,7 +23,7 @@ public struct DiffCommand: ReadingCommand {
     public init() {}
 
     public func validate() throws {
-        try require("--limit", limit, in: 0...1_000_000)
+        try require("--limit", limit, atLeast: 0)
         _ = try selected.selection(hex)
     }
 

@@ -7,13 +7,13 @@ internal import Keyspace
 struct RecordOptions: ParsableArguments {
     @OptionGroup var place: PathArgument
     @OptionGroup var selected: SelectionOptions
-    @Option(help: "At most so many, 1 to 1000000000 (default: all).") var limit: Int?
+    @Option(help: "Maximum number of keys, at least 1 (default: all).") var limit: Int?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
 
     func validate() throws {
-        if let limit { try require("--limit", limit, in: ArgumentLimits.count) }
+        if let limit { try require("--limit", limit, atLeast: 1) }
         _ = try selected.selection(hex)
     }
 

@@ -30,7 +30,7 @@ struct BackupVerb: AsyncParsableCommand {
             transform: ArgumentText.plain)
         var since: String?
         @OptionGroup var live: LiveOptions
-        @Option(help: "Give up when moves that are under way take more seconds than this, 0 to 86400.")
+        @Option(help: "Give up when moves that are under way take more seconds than this.")
         var moveTimeout = 300
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
             String
@@ -45,7 +45,7 @@ struct BackupVerb: AsyncParsableCommand {
             if !from.isEmpty, live.rate != nil || since != nil {
                 throw ValidationError("--rate and --since go with --controllers.")
             }
-            try require("--move-timeout", moveTimeout, in: 0...86_400, "seconds")
+            try require("--move-timeout", moveTimeout, atLeast: 0)
             if let controllers { _ = try addressList(controllers, "--controllers") }
         }
 
@@ -53,7 +53,8 @@ struct BackupVerb: AsyncParsableCommand {
             if let controllers {
                 let backup = LiveBackup(
                     controllers: commaList(controllers), out: out, since: since, rate: try live.transferRate,
-                    moveWait: .seconds(moveTimeout), asJSON: format == .json)
+                    moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json
+                )
                 return try await interruptible { try await backup.run() }
             }
             try SaveStopped.backUp(

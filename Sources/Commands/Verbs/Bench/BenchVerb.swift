@@ -18,9 +18,9 @@ struct BenchVerb: AsyncParsableCommand {
         @Option(help: "put, get or mix (half and half).") var work: String = "put"
         @Option(help: "Callers at once, 1 to 1024; several rows with a list, as 1,16,64,256.") var clients = "16"
         @Option(help: "Bytes of a value, 1 to 8388608.") var valueSize = 256
-        @Option(help: "Seconds for each row, 0.1 to 86400.") var seconds = 10.0
-        @Option(help: "Operations for each row, instead of seconds; 1 to 1000000000.") var count: Int?
-        @Option(help: "Keys to draw from, 1 to 1000000000.") var keySpace = 100_000
+        @Option(help: "Seconds for each row, greater than 0.") var seconds = 10.0
+        @Option(help: "Operations for each row, instead of seconds; at least 1.") var count: Int?
+        @Option(help: "Keys to draw from, at least 1.") var keySpace = 100_000
         @Option(help: "Some keys more often: the exponent of Zipf's distribution, 0 (none) to 10; YCSB uses 0.99.")
         var zipf = 0.0
         @Option(
@@ -30,23 +30,24 @@ struct BenchVerb: AsyncParsableCommand {
                 """)
         var rate: Double?
         @Option(
-            name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, 1 to 256.")
+            name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, at least 1."
+        )
         var streams = 1
 
         func validate() throws {
             if ClusterBench.Work(rawValue: work) == nil { throw ValidationError("--work takes put, get or mix.") }
-            let numbers = clients.split(separator: ",", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
+            let numbers = clients.split(separator: ",").map { Int($0) ?? 0 }
             if numbers.isEmpty || numbers.contains(where: { !(1...1024).contains($0) }) {
                 throw ValidationError(
                     "--clients takes numbers from 1 to 1024, separated by commas; not \"\(clients)\".")
             }
             try require("--value-size", valueSize, in: 1...Limits.valueBytesMax, "bytes")
-            try require("--seconds", seconds, in: ArgumentLimits.seconds, "seconds")
-            if let count { try require("--count", count, in: ArgumentLimits.count) }
-            try require("--key-space", keySpace, in: ArgumentLimits.count)
+            try require("--seconds", positiveSeconds: seconds)
+            if let count { try require("--count", count, atLeast: 1) }
+            try require("--key-space", keySpace, atLeast: 1)
             try require("--zipf", zipf, in: 0...10)
             if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations a second") }
-            try require("--connections (--streams)", streams, in: 1...256)
+            try require("--connections (--streams)", streams, atLeast: 1)
         }
 
         private static func show(_ done: Int) {
@@ -54,7 +55,8 @@ struct BenchVerb: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let client = cluster.makeClient(streamsPerNode: streams)
+            // Each of at most 1,024 callers uses one stream.
+            let client = cluster.makeClient(streamsPerNode: min(streams, 1_024))
             let controller = cluster.makeController()
             let config = try await report { () throws(ClientError) in try await controller.query() }
             let servers = findServerPIDs(Set(config.map.groups.values.flatMap(\.addresses)))
@@ -64,7 +66,7 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.work = ClusterBench.Work(rawValue: work) ?? .put
                 bench.clients = number
                 bench.valueBytes = valueSize
-                bench.seconds = seconds
+                bench.seconds = min(seconds, ArgumentLimits.waitSecondsMax)
                 bench.count = count
                 bench.keySpace = keySpace
                 bench.skew = zipf
@@ -155,11 +157,11 @@ struct BenchVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "count", abstract: "Put N keys with a number of callers.")
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "Operations, 1 to 1000000000.") var count: Int
+        @Argument(help: "Operations, at least 1.") var count: Int
         @Argument(help: "Callers at once, 1 to 1024.") var clients = 1
 
         func validate() throws {
-            try require("COUNT", count, in: ArgumentLimits.count)
+            try require("COUNT", count, atLeast: 1)
             try require("CLIENTS", clients, in: 1...1024)
         }
 

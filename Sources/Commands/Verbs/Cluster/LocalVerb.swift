@@ -30,7 +30,7 @@ struct LocalVerb: AsyncParsableCommand {
     @Option(help: "Where data and logs go.", transform: ArgumentText.plain) var dataDir = "data/local"
     @Option(help: "The controllers' first port, from 1; groups follow at +100, +200, … up to 65535.") var basePort =
         50_051
-    @Option(help: "Applied log entries kept for followers that are behind, 0 to 1000000000000.") var retain: UInt64 =
+    @Option(help: "Applied log entries kept for followers that are behind.") var retain: UInt64 =
         10_000
     @Option(help: "Also serve the dashboard on this port, 0 to 65535; 0: the system chooses.") var dashboardPort: Int?
     @Option(help: "MiB of requests and answers that a node may hold at once (default: see `group serve --help`).")
@@ -52,7 +52,6 @@ struct LocalVerb: AsyncParsableCommand {
         try require("--replicas", replicas, in: 1...9)
         try require("--controllers", controllers, in: 1...9)
         try require("--shards", shards, in: ArgumentLimits.shards)
-        try require("--retain", retain, in: ArgumentLimits.entries)
         if let dashboardPort { try require("--dashboard-port", dashboardPort, in: ArgumentLimits.port) }
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }

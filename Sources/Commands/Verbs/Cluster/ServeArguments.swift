@@ -16,7 +16,7 @@ struct ServeArguments: ParsableArguments {
     @Option(help: "Directory of this node alone.", transform: ArgumentText.plain) var db: String
     @Option(help: "rocksdb, lmdb or sqlite.") var engine: EngineKind = .rocksdb
     @Option(help: "Where to listen, IP:PORT (default: the node's address in --cluster).") var listen: String?
-    @Option(help: "Applied log entries kept for followers that are behind, 0 to 1000000000000.")
+    @Option(help: "Applied log entries kept for followers that are behind.")
     var retain: UInt64 = 10_000
     @Option(
         help:
@@ -59,7 +59,6 @@ struct ServeArguments: ParsableArguments {
             throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
         }
         if let listen, Address(listen) == nil { throw ValidationError("--listen takes IP:PORT, not \"\(listen)\".") }
-        try require("--retain", retain, in: ArgumentLimits.entries)
         if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }

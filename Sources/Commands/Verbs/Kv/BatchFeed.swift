@@ -9,6 +9,8 @@ struct BatchResult: Sendable {
         case value([UInt8])
         case length(Int)
         case done
+        /// The input line was empty.
+        case blank
         case absent
         case unequal
         case error(String)

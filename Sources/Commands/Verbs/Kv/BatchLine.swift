@@ -78,7 +78,6 @@ package enum BatchOperation: Equatable, Sendable {
     private static let shownMax = 60
 
     package init(_ line: [UInt8]) throws(Mistake) {
-        guard !line.isEmpty else { throw Mistake(sentence: "the line is empty; \(Self.forms)") }
         let space = UInt8(ascii: " ")
         let words = line.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false).map(Array.init)
         switch (String(decoding: words[0], as: UTF8.self), words.count) {

@@ -11,7 +11,7 @@ extension KvVerb {
             discussion: """
                 Lines: get KEY | put KEY VALUE | append KEY VALUE | delete KEY | cas KEY EXPECTED VALUE. The value of \
                 put, append and cas is the rest of the line; the line's end, LF or CR LF, is no part of it. Every line \
-                has a result, also an empty one, which is a mistake. Many lines are in flight at once; lines that touch \
+                has a result; a blank line gets an empty one. Many lines are in flight at once; lines that touch \
                 the same key may be executed in any order unless --in-order is given. With -w json values that hold \
                 line feeds stay on one line.
                 """)
@@ -79,6 +79,7 @@ extension KvVerb {
             switch outcome {
             case .value(let value): value
             case .length(let length): Array("\(length)".utf8)
+            case .blank: []
             case .done: Array("OK".utf8)
             case .absent: Array("(absent)".utf8)
             case .unequal: Array("(compare failed)".utf8)
@@ -91,7 +92,7 @@ extension KvVerb {
             switch result.outcome {
             case .value(let value): object.setBytes("value", value)
             case .length(let length): object.set("length", length)
-            case .done: break
+            case .done, .blank: break
             case .absent: object.set("absent", true)
             case .unequal: object.set("succeeded", false)
             case .error(let sentence): object.set("error", sentence)
@@ -105,6 +106,7 @@ extension KvVerb {
                 return BatchResult(
                     outcome: .error("the line is longer than any key and value may be"), exitCode: Exit.usage.rawValue)
             }
+            if bytes.isEmpty { return BatchResult(outcome: .blank, exitCode: 0) }
             let operation: BatchOperation
             do throws(BatchOperation.Mistake) { operation = try BatchOperation(bytes) } catch {
                 return BatchResult(outcome: .error(error.sentence), exitCode: Exit.usage.rawValue)

@@ -15,35 +15,26 @@ extension KvVerb {
         @Option(help: "First key.") var start = ByteArgument()
         @Option(help: "Before this key; empty means to the end.") var end = ByteArgument()
         @Option(help: "Only keys that begin so.") var prefix = ByteArgument()
-        @Option(help: "Pairs to print at most, 1 to 100000000 (default: 1000, and a note if there are more).")
+        @Option(help: "Maximum number of pairs, at least 0 (default: 1000, and a note if there are more).")
         var limit: Int?
         @Flag(help: "Print keys only.") var keysOnly = false
 
         private static let limitUsual = 1_000
-        private static let limits = 1...100_000_000
         private static let pieceBytes = 1 << 20
 
         func validate() throws {
-            if let limit { try require("--limit", limit, in: Self.limits) }
-            if ScanRange(start: start.bytes, end: end.bytes).isEmpty, start != end {
-                throw ValidationError("--start is behind --end.")
-            }
+            if let limit { try require("--limit", limit, atLeast: 0) }
         }
 
         func run() async throws {
             let range = ScanRange(start: start.bytes, end: end.bytes, prefix: prefix.bytes)
-            if let limit, cluster.format != .json {
-                if !range.isEmpty { try await print(range, limit) }
-                return
-            }
+            if range.isEmpty || limit == 0 { return try write([]) }
+            if let limit, cluster.format != .json { return try await print(range, limit) }
             // One more than is printed says whether there are more.
             let asked = limit ?? Self.limitUsual + 1
             let client = cluster.makeClient()
-            var pairs: [FlotillaClient.Pair] = []
-            if !range.isEmpty {
-                pairs = try await report { () throws(ClientError) in
-                    try await client.scan(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly)
-                }
+            var pairs = try await report { () throws(ClientError) in
+                try await client.scan(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly)
             }
             let isCut = limit == nil && pairs.count > Self.limitUsual
             if isCut { pairs.removeLast() }

@@ -11,19 +11,21 @@ struct ClusterOptions: ParsableArguments {
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
     var format: OutputFormat = .table
 
-    @Option(help: "Give up after this many seconds, 0.1 to 86400.")
+    @Option(help: "Give up after this many seconds, greater than 0.")
     var timeout: Double = 10
 
     func validate() throws {
         _ = try controllerAddresses(endpoints, "--endpoints")
-        try require("--timeout", timeout, in: ArgumentLimits.seconds, "seconds")
+        try require("--timeout", positiveSeconds: timeout)
     }
 
     var addresses: [String] { (try? controllerAddresses(endpoints, "--endpoints")) ?? [] }
 
+    private var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
+
     func makeClient(streamsPerNode: Int = 1) -> FlotillaClient {
         var options = FlotillaClient.Options()
-        options.deadline = .seconds(timeout)
+        options.deadline = deadline
         options.streamsPerNode = streamsPerNode
         // Every run is a session of its own, of which a shard takes so many at a time: let them end soon.
         options.sessionLifetime = .seconds(min(max(60, timeout * 4), 86_400))
@@ -31,7 +33,7 @@ struct ClusterOptions: ParsableArguments {
     }
 
     func makeController() -> ControllerClient {
-        ControllerClient(endpoints: addresses, deadline: .seconds(timeout))
+        ControllerClient(endpoints: addresses, deadline: deadline)
     }
 }
 
