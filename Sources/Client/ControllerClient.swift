@@ -20,6 +20,8 @@ public final class ControllerClient: Sendable {
         self.deadline = deadline
     }
 
+    /// Adds groups. Waits up to the client's deadline for nodes that are still starting.
+    ///
     /// - Parameter force: don't ask the nodes who they are.
     public func join(_ groups: [GroupID: [String]], force: Bool = false) async throws(ClientError) -> HeldMap {
         var request = Flotilla_V1_JoinRequest()
@@ -31,7 +33,9 @@ public final class ControllerClient: Sendable {
             group.addresses = addresses
             return group
         }
-        return try await call(changes: true) { [request] in try await $0.join(request, options: $1) }
+        return try await call(changes: true, waitsForNodes: !force) { [request] in
+            try await $0.join(request, options: $1)
+        }
     }
 
     public func leave(_ gids: [GroupID]) async throws(ClientError) -> HeldMap {
@@ -186,7 +190,7 @@ public final class ControllerClient: Sendable {
     ///
     /// - Parameter changes: whether an attempt that had no answer may have changed something.
     private func call(
-        patience: Duration? = nil, changes: Bool = false, _ body: Request
+        patience: Duration? = nil, changes: Bool = false, waitsForNodes: Bool = false, _ body: Request
     ) async throws(ClientError) -> HeldMap {
         let endpoints = places.withLock { $0.addresses }
         let within = patience ?? deadline
@@ -194,7 +198,8 @@ public final class ControllerClient: Sendable {
         if changes, endpoints.count > 1, !state.withLock({ $0.knowsLeader }) {
             _ = try? await query(patience: min(within / 2, Self.searchMax))
         }
-        var core = ControllerCall(endpoints: endpoints, changes: changes, now: now, within: within)
+        var core = ControllerCall(
+            endpoints: endpoints, changes: changes, now: now, within: within, waitsForNodes: waitsForNodes)
         var step = state.withLock { core.begin(&$0, now: ClientClock.now) }
         while true {
             switch step {

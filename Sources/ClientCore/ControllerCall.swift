@@ -30,7 +30,9 @@ package struct ControllerCall: Sendable {
 
     private let endpoints: [String]
     private let changes: Bool
-    private let end: Duration
+    private var end: Duration
+    /// Until this time, a join is retried while one of its nodes is unreachable. `nil` for other calls.
+    private let joinDeadline: Duration?
     private let patience: Duration
     private var chase = LeaderChase()
     private var asked = ""
@@ -57,13 +59,18 @@ package struct ControllerCall: Sendable {
     ///   - endpoints: HOST:PORT of the controller's nodes.
     ///   - changes: an attempt that has no answer may have changed something that the caller must hear of.
     ///   - within: how long the call may take.
-    package init(endpoints: [String], changes: Bool, now: Duration, within: Duration) {
+    ///   - waitsForNodes: the call is a join, which waits for nodes that are still starting. Its last retry may overrun
+    ///     `within` by one attempt.
+    package init(endpoints: [String], changes: Bool, now: Duration, within: Duration, waitsForNodes: Bool = false) {
         self.endpoints = endpoints
         self.changes = changes
         end = now + within
+        joinDeadline = waitsForNodes ? end : nil
         attemptMin = min(Self.attemptMinUsual, within / 4)
         // Time for each, also when the first ones never answer.
-        patience = min(Self.patienceMax, max(Self.patienceMin, within / max(1, endpoints.count)))
+        let share = min(Self.patienceMax, max(Self.patienceMin, within / max(1, endpoints.count)))
+        // The controller probes joining nodes for up to 2.7 s before it responds.
+        patience = waitsForNodes ? Self.patienceMax : share
     }
 
     package mutating func begin(_ state: inout ControllerState, now: Duration) -> Step { proceed(&state, now) }
@@ -84,7 +91,15 @@ package struct ControllerCall: Sendable {
         switch error.code {
         case .invalidArgument: return refusedForGood(.invalidArgument)
         case .notFound: return refusedForGood(.notFound)
-        case .failedPrecondition: return refusedForGood(.failedPrecondition)
+        case .failedPrecondition:
+            guard error.isJoiningNodeUnreachable, let joinDeadline, now < joinDeadline else {
+                return refusedForGood(.failedPrecondition)
+            }
+            busy = nil
+            (state.leader, state.isProven) = (asked, true)
+            // Cutting the retry short would turn a definite refusal into an unknown outcome.
+            end = max(end, now + Self.pause + patience)
+            return .wait(until: now + Self.pause)
         case .busy:
             // The leader's word: whoever else is asked only points at it.
             busy = error.message

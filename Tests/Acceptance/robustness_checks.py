@@ -197,7 +197,7 @@ def a_slip_at_a_join_changes_nothing(engine):
             ("102=http://localhost:1", 64, "http://localhost:1"), ("102=a:0", 64, "a:0"),
             ("102=localhost:1;localhost:2", 64, "localhost:1;localhost:2"), ("102=localhost:1\n", 64, "localhost:1"),
         ):
-            found, _, err = cluster.cli("controller", "join", argument)
+            found, _, err = cluster.cli("controller", "join", argument, "--timeout", "5")
             require(found == code and word in err, f"join {argument!r}: exit {found}: {err}")
             require(cluster.query() == before, f"join {argument!r} changed the map")
         # A group that nobody has ever heard of gives its shards back.

@@ -42,9 +42,7 @@ extension Node {
             } catch {
                 if let refusal = refusal(in: error) { throw KvError(.failedPrecondition, refusal.message) }
                 guard ContinuousClock.now < end, !Task.isCancelled else {
-                    throw KvError(
-                        .failedPrecondition,
-                        "no node answers at \(address); start group \(gid)'s nodes first, or say --force")
+                    throw KvError.joiningNodeUnreachable(address, gid: gid)
                 }
                 try? await Task.sleep(for: .milliseconds(200))
             }
