@@ -20,6 +20,9 @@ import PackageDescription
 
 let coreOnly = Context.environment["FLOTILLA_CORE"] == "1"
 
+// Set by scripts/release. SwiftPM caches manifests by their environment, so a commit read from git here would go stale.
+let commit: String = Context.environment["FLOTILLA_COMMIT"] ?? ""
+
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
@@ -75,7 +78,9 @@ var targets: [Target] = [
         name: "CMemtable", dependencies: ["CChecksum"],
         linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
     // What the programs have before their first line: memory from jemalloc, and a stack if they crash.
-    .target(name: "CProcess", linkerSettings: [.linkedLibrary("jemalloc", .when(platforms: [.linux]))]),
+    .target(
+        name: "CProcess", cSettings: [.define("FLOTILLA_COMMIT", to: "\"\(commit)\"")],
+        linkerSettings: [.linkedLibrary("jemalloc", .when(platforms: [.linux]))]),
 
     // Bytes as numbers and text, and as keys that sort.
     .target(name: "Bytes", swiftSettings: settings),

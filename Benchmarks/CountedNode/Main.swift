@@ -9,7 +9,7 @@ enum Main {
     static func main() async {
         beginCounting()
         processBegins()
-        Program.prepare { _exit($0) }
+        Program.prepare(commit: String(cString: buildCommit())) { _exit($0) }
         exit(await Program.main())
     }
 }

@@ -6,7 +6,7 @@ import Verbs
 enum Main {
     static func main() async {
         processBegins()
-        Program.prepare { _exit($0) }
+        Program.prepare(commit: String(cString: buildCommit())) { _exit($0) }
         exit(await Program.main())
     }
 }

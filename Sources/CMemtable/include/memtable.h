@@ -13,6 +13,9 @@ struct rocksdb_options_t;
 /// bytes. False, and nothing is changed: this isn't the version of RocksDB that it was tested with.
 bool flotilla_use_tree_memtable(struct rocksdb_options_t *options);
 
+/// The version of the loaded RocksDB library, such as "7.8.3". RocksDB's C API does not expose it.
+const char *flotilla_rocksdb_version(void);
+
 #ifdef __cplusplus
 }
 #endif

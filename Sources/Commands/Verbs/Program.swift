@@ -10,7 +10,8 @@ package enum Program {
     /// Comes before anything that waits: threads have files, and one could take the place of a standard stream that is closed.
     ///
     /// - Parameter end: see `ProcessEnd`.
-    package static func prepare(endingBy end: @escaping @Sendable (Int32) -> Never) {
+    package static func prepare(commit: String, endingBy end: @escaping @Sendable (Int32) -> Never) {
+        ServerVersion.setCommit(commit)
         ProcessEnd.goes(by: end)
         StandardStreams.prepare()
     }
@@ -86,6 +87,12 @@ package enum Program {
 }
 
 package struct Flotilla: AsyncParsableCommand {
+    /// The build, then one line for each engine library.
+    private static var versionText: String {
+        let libraries: [String] = EngineKind.durable.compactMap { kind in kind.libraryVersion.map { "\(kind) \($0)" } }
+        return (["flotilla \(serverBuild)"] + libraries).joined(separator: "\n")
+    }
+
     static let configuration = CommandConfiguration(
         commandName: "flotilla",
         abstract: "A distributed, sharded, linearizable key-value store.",
@@ -94,7 +101,7 @@ package struct Flotilla: AsyncParsableCommand {
             75 outcome unknown.
             FLOTILLA_ENDPOINTS holds the controllers' addresses (HOST:PORT,HOST:PORT,…).
             """,
-        version: "flotilla \(ServerVersion.current)",
+        version: versionText,
         subcommands: [
             KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
             BackupVerb.self, DashboardVerb.self,
