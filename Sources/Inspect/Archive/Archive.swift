@@ -39,10 +39,11 @@ public struct Archive: Sendable {
         guard let format = try? JSONDecoder().decode(Format.self, from: Data(bytes)) else {
             throw .corruption(place: "\(place): not a manifest in JSON")
         }
-        guard format.format == ArchiveManifest.formatNewest else {
+        guard (ArchiveManifest.formatOldest...ArchiveManifest.formatNewest).contains(format.format) else {
             throw .mismatch(
-                "\(path) has format \(format.format), and this program knows format \(ArchiveManifest.formatNewest); "
-                    + "use the program that made it")
+                "\(path) has archive format \(format.format), but this build reads formats "
+                    + "\(ArchiveManifest.formatOldest) to \(ArchiveManifest.formatNewest); use the release that wrote it or a newer one"
+            )
         }
         guard let manifest = try? JSONDecoder().decode(ArchiveManifest.self, from: Data(bytes)) else {
             throw .corruption(place: "\(place): not a manifest in JSON")

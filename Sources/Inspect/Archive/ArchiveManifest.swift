@@ -3,8 +3,19 @@ internal import Keyspace
 
 /// What an archive holds: the file `MANIFEST.json` (docs/formats.md, "Archive").
 public struct ArchiveManifest: Codable, Sendable, Equatable {
-    /// The layout that this program writes, and the only one that it reads.
-    public static let formatNewest = 1
+    /// The format of archives whose groups are all below cluster version 3. Release 70b7754 reads it.
+    public static let formatOldest: Int = 1
+    /// The newest format that this build reads and writes.
+    public static let formatNewest: Int = 2
+
+    /// The oldest format that can hold a group at `version`.
+    static func format(for version: ClusterVersion) throws(EngineError) -> Int {
+        switch version {
+        case ...ClusterVersion.v2: return 1
+        case .v3: return 2
+        default: throw .mismatch("this build cannot archive cluster version \(version); use a newer flotilla")
+        }
+    }
 
     public enum Kind: String, Codable, Sendable {
         /// One group.
@@ -90,7 +101,7 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
         kind: Kind, clusterId: String, createdAtMs: UInt64, madeBy: String, configNumber: UInt64? = nil,
         groups: [Group] = []
     ) {
-        format = Self.formatNewest
+        format = Self.formatOldest
         self.kind = kind
         self.clusterId = clusterId
         self.createdAtMs = createdAtMs

@@ -3,6 +3,7 @@ public import Engines
 internal import FoundationEssentials
 internal import Keyspace
 public import RaftLog
+internal import Sharding
 
 /// Fills the directory of an archive. It is an archive once `seal` has returned; before that nothing takes it for one.
 public final class ArchiveWriter {
@@ -41,7 +42,11 @@ public final class ArchiveWriter {
         invariant(header.families.count == families.count, "families don't match their header")
         let group = ArchiveManifest.Group.path(role: role, gid: gid)
         try makeDirectories("\(path)/\(group)")
-        let bytes = header.encoded
+        let format = try ArchiveManifest.format(for: ClusterVersion(of: header))
+        var bytes = header.encoded
+        if format == 1, try RecordMetadataGuard.isNeeded(header, families, in: "\(path)/\(group)") {
+            bytes = RecordMetadataGuard.encode(header)
+        }
         try writeFile("\(path)/\(group)/\(Archive.headerName)", bytes)
         var row = ArchiveManifest.Group(
             role: role, gid: gid, nodeId: nodeId, engine: engine,
@@ -52,6 +57,7 @@ public final class ArchiveWriter {
                 ArchiveManifest.Family(name: family.0, path: "\(number)", manifest: family.1)
             }, servedAs: servedAs)
         if notApplied > 0 { row.notApplied = notApplied }
+        manifest.format = max(manifest.format, format)
         manifest.groups.append(row)
         manifest.groups.sort { $0.gid < $1.gid }
     }
@@ -80,6 +86,9 @@ public final class ArchiveWriter {
 }
 
 /// The last file of an archive: length and checksum of its manifest, in one line of text.
+///
+/// Its "1" versions this line, not the archive. Older releases check the seal first, so changing it would make them report a
+/// newer archive as corrupt.
 struct ArchiveSeal: Equatable {
     var line: String
 

@@ -1,0 +1,38 @@
+internal import Bytes
+internal import Engines
+internal import RaftLog
+internal import Sharding
+
+/// Keeps release cada8d8 from misreading a format-1 archive.
+///
+/// That release takes a record's expiry time and version for part of its value. Raising the archive format would also lock
+/// out 70b7754, which must read every backup taken before finalization. So a group with such records gets version 2 of the
+/// snapshot header, which 70b7754 reads and cada8d8 rejects.
+enum RecordMetadataGuard {
+    /// Whether any user record in the group's `directory` has an expiry time or a version. Stops at the first one.
+    static func isNeeded(
+        _ header: SnapshotHeader, _ families: [FamilyManifest], in directory: String
+    ) throws(EngineError) -> Bool {
+        for (number, name) in header.families.enumerated() where ShardRecord.shard(ofFamily: name) != nil {
+            let family = try PortableFamily(families[number], in: "\(directory)/\(number)")
+            let cursor = try family.cursor(lower: [ShardRows.user], upper: [ShardRows.user + 1], reverse: false)
+            while let flags = try cursor.next({ _, record in record.first ?? 0 }) {
+                if flags != 0 { return true }
+            }
+        }
+        return false
+    }
+
+    /// Encodes `header` as version 2, which is version 1 with the term after the membership.
+    static func encode(_ header: SnapshotHeader) -> [UInt8] {
+        let shortest = header.encoded
+        guard shortest.first == 1 else { return shortest }
+        var writer = ByteWriter()
+        writer.byte(2)
+        writer.blob(header.applied.encoded)
+        writer.blob(header.membership.encoded)
+        let rest = shortest.dropFirst(writer.bytes.count)
+        writer.varint(header.term)
+        return writer.bytes + rest
+    }
+}
