@@ -7,6 +7,8 @@ internal import Wire
 
 /// The controller's clients' side: follows the leader, retries with the same request id.
 public final class ControllerClient: Sendable {
+    /// The addresses that the client was created with.
+    public let endpoints: [String]
     private let places: Mutex<ControllerPlaces>
     private let connections = ConnectionPool()
     private let state = Mutex(ControllerState(seed: .random(in: .min ... .max)))
@@ -16,6 +18,7 @@ public final class ControllerClient: Sendable {
 
     /// - Parameter endpoints: HOST:PORT of its nodes. If others take their places later, they are found by themselves.
     public init(endpoints: [String], deadline: Duration = .seconds(10)) {
+        self.endpoints = endpoints
         places = Mutex(ControllerPlaces(endpoints))
         self.deadline = deadline
     }

@@ -81,6 +81,9 @@ public protocol ReadView: AnyObject {
     func cursor(
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading: CursorContents
     ) throws(EngineError) -> any Cursor
+
+    /// A cursor over pairs. The default calls the method above; a conforming type must implement at least one of the two.
+    func cursor(_ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool) throws(EngineError) -> any Cursor
 }
 
 /// A read view that holds resources of its engine until it is closed (also by deinit).
