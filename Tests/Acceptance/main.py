@@ -96,7 +96,7 @@ def record(results):
 def tell(result):
     head = {"ok": "ok      ", "skipped": "skipped ", "failed": "FAILED  "}[result.outcome]
     sentence = f": {result.sentence}" if result.sentence else ""
-    print(f"{head}{result.check.name} ({result.seconds:.1f} s, of processors {result.work:.1f}){sentence}", flush=True)
+    print(f"{head}{result.check.name} ({result.seconds:.1f} s, CPU {result.work:.1f}){sentence}", flush=True)
     if result.said.strip():
         print(result.said.rstrip("\n"), flush=True)
 
@@ -131,9 +131,9 @@ def main(arguments):
     if len(results) > 1:
         together, work = (sum(getattr(result, field) for result in results) for field in ("seconds", "work"))
         left_out = f"; --quick left out {len(checks.CHECKS) - len(chosen)}" if options.quick and not options.words else ""
-        print(f"\n{took:.0f} s, {options.jobs} side by side; the checks took {together:.0f} s, of processors {work:.0f} s{left_out}. The slowest:")
+        print(f"\n{took:.0f} s, {options.jobs} side by side; the checks took {together:.0f} s, CPU {work:.0f} s{left_out}. The slowest:")
         for result in slowest:
-            print(f"{result.seconds:7.1f} s, of processors {result.work:5.1f} s  {result.check.name}")
+            print(f"{result.seconds:7.1f} s, CPU {result.work:5.1f} s  {result.check.name}")
         for result in results:
             if result.outcome == "failed":
                 # The beginning of what it said: a cluster tells its warnings first.
