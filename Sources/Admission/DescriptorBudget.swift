@@ -25,8 +25,10 @@ public struct DescriptorBudget: Equatable, Sendable {
     public var isTight: Bool
 
     public static let tightness =
-        "the hard limit of open files (ulimit -Hn) is below \(engineMax + reserve + 128): the engine may run out of them; "
-        + "raise it"
+        """
+        the hard limit of open files (ulimit -Hn) is below \(engineMax + reserve + 128); raise it, or the engine \
+        may run out of file descriptors
+        """
 
     /// - Parameters:
     ///   - limit: descriptors that the process may have.

@@ -127,10 +127,12 @@ public struct MoveBench: Sendable {
         guard let row = map.row(shard) else {
             throw Obstacle(description: "there is no shard \(shard), only 0 to \(map.shardCount - 1)")
         }
-        guard row.move == nil else { throw Obstacle(description: "shard \(shard) is on the move already") }
+        guard row.move == nil else {
+            throw Obstacle(description: "shard \(shard) is already migrating; wait, or choose another --shard")
+        }
         let others = map.groups.filter { $0.key != row.gid && !$0.value.isLeaving }.keys.sorted()
         guard let other = others.first else {
-            throw Obstacle(description: "there is one group only; join another one, to which the shard can move")
+            throw Obstacle(description: "the cluster has only one group; join a second group as the migration target")
         }
         let keys = keys(map.shardCount)
         let values = Values(valueBytes)
@@ -180,7 +182,7 @@ public struct MoveBench: Sendable {
                 break
             }
             guard ContinuousClock.now - start < .seconds(600) else {
-                throw Obstacle(description: "the move to group \(to) isn't over after 600 s")
+                throw Obstacle(description: "the migration to group \(to) did not finish within 600 s")
             }
             map = try await controller.query(newerThan: map.number, wait: .seconds(2)).map
         }

@@ -155,11 +155,12 @@ public final class ExportClient: Sendable {
                 return ClientError(.unavailable, "the node at \(address) stopped sending: \(error)")
             }
             if (error as? RPCError)?.code == .unimplemented {
-                return ClientError(.failedPrecondition, "the node at \(address) is too old to give copies; update it")
+                return ClientError(
+                    .failedPrecondition, "the node at \(address) is too old to export snapshots; upgrade it")
             }
             return ClientError(.unavailable, "the node at \(address) can't be reached any more")
         }
-        let text = "the node at \(address) gives no copy: \(refusal.message)"
+        let text = "the node at \(address) refused the export: \(refusal.message)"
         return switch refusal.code {
         case .invalidArgument: ClientError(.invalidArgument, text)
         case .failedPrecondition: ClientError(.failedPrecondition, text)

@@ -12,7 +12,7 @@ extension FlotillaClient {
             let question = KvSessionQuestion(
                 shard: shard, after: sessions.last, limit: min(1_000, limit - sessions.count))
             guard case .sessions(let page, let more, let logTime) = try await ask(.listSessions(question), of: shard)
-            else { throw ClientError(.internal, "the server answered another question") }
+            else { throw ClientError(.internal, "the server returned an unexpected response type") }
             sessions += page
             time = max(time, logTime)
             if !more || page.isEmpty { break }

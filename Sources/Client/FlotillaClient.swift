@@ -250,7 +250,7 @@ public final class FlotillaClient: Sendable {
 
     // MARK: - Attempts
 
-    static var confused: ClientError { ClientError(.internal, "the server answered another question") }
+    static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
 
     private func check(_ key: [UInt8], _ value: [UInt8] = []) throws(ClientError) {
         do throws(KeyspaceError) {

@@ -12,7 +12,7 @@ final class MapListeners: Sendable {
 
     private let state = Mutex(State())
 
-    private static let missed = ClientError(.unavailable, "the question for the shard map is over")
+    private static let missed = ClientError(.unavailable, "the shard map request has ended")
 
     /// To be called once nobody is asking any more: whoever listens from then on would wait for nothing.
     func tell(_ answer: Answer) {

@@ -42,7 +42,8 @@ public final class StatusClient: Sendable {
             }
             if changes, departure.hasLeft {
                 throw ClientError(
-                    .outcomeUnknown, "the node at \(address) has not answered, and may have done it; see `member list`")
+                    .outcomeUnknown,
+                    "the node at \(address) did not respond and may have applied the change; check `member list`")
             }
             throw ClientError(.unavailable, "no node answers at \(address)")
         }
@@ -78,7 +79,7 @@ public final class StatusClient: Sendable {
         let status = try await node(address)
         if let gid, status.gid != gid {
             throw ClientError(
-                .failedPrecondition, "the node at \(address) is of group \(status.gid), not of group \(gid)")
+                .failedPrecondition, "the node at \(address) belongs to group \(status.gid), not group \(gid)")
         }
         let leader = status.leaderAddress.isEmpty ? address : status.leaderAddress
         var request = change.wire

@@ -177,7 +177,7 @@ package struct ControllerCall: Sendable {
 
     private func giveUp() -> Step {
         guard changes, mayHaveRun else { return .failed(CallFailure(.unavailable, busy ?? last)) }
-        let sentence = "\(last); whether the request was carried out isn't known, see `query`"
+        let sentence = "\(last); the outcome is unknown, check `controller query`"
         return .failed(CallFailure(.outcomeUnknown, sentence))
     }
 }

@@ -71,7 +71,7 @@ package struct KvCall: Sendable {
     private var mayHaveRun = false
     /// Since when somebody was asked and nobody has answered, or a map was asked for because of that.
     private var silentSince: Duration?
-    private var reason = "no answer in time"
+    private var reason = "the request timed out"
 
     private static let renewalsMax = 3
     /// So many hints are followed at once; later ones after a pause, since two nodes may point at each other.
@@ -109,7 +109,9 @@ package struct KvCall: Sendable {
 
     /// What came of an `ask`.
     package mutating func heard(_ outcome: AskOutcome, _ state: inout ClientState, now: Duration) -> Step {
-        guard case .asking(let ask) = phase else { invariantFailure("an answer, and nobody was asked: \(outcome)") }
+        guard case .asking(let ask) = phase else {
+            invariantFailure("unexpected response with no pending request: \(outcome)")
+        }
         switch outcome {
         case .answered(let response):
             silentSince = nil
@@ -150,7 +152,7 @@ package struct KvCall: Sendable {
 
     /// What came of `openSession`.
     package mutating func opened(_ token: [UInt8], _ state: inout ClientState, now: Duration) -> Step {
-        guard case .opening = phase else { invariantFailure("a token, and nobody has asked for it") }
+        guard case .opening = phase else { invariantFailure("unexpected session token") }
         guard let shard = shard(state.routes) else { return proceed(&state, now) }
         write = state.sessions.open(token, in: shard, wall: wall(now))
         return proceed(&state, now)
@@ -158,7 +160,7 @@ package struct KvCall: Sendable {
 
     /// The time of a `wait` has come.
     package mutating func woken(_ state: inout ClientState, now: Duration) -> Step {
-        guard case .waiting = phase else { invariantFailure("woken, and not asleep") }
+        guard case .waiting = phase else { invariantFailure("unexpected retry timer") }
         return proceed(&state, now)
     }
 
@@ -251,7 +253,7 @@ package struct KvCall: Sendable {
         _ code: CallFailure.Code, _ message: String, _ state: inout ClientState
     ) -> Step {
         guard changes, mayHaveRun else { return finish(.failed(CallFailure(code, message)), &state) }
-        let sentence = "it may or may not have been executed; now: \(message)"
+        let sentence = "the write may or may not have been executed; last error: \(message)"
         return finish(.failed(CallFailure(.outcomeUnknown, sentence)), &state)
     }
 
@@ -260,13 +262,15 @@ package struct KvCall: Sendable {
     private mutating func sessionExpired(_ error: KvError, _ state: inout ClientState, _ now: Duration) -> Step {
         // Whoever numbers writes by themselves may have sent this one before.
         if changes, mayHaveRun || !isWrite {
-            let sentence = "the session ended before the write was answered"
+            let sentence = "the session expired before the write was acknowledged"
             return finish(.failed(CallFailure(.outcomeUnknown, sentence)), &state)
         }
         guard let write, error.logTime > 0 else {
             let sentence =
-                "the session is over by the group's clock, and nothing was done; if it is new, the clocks of this machine "
-                + "and of the group's leader differ by more than a session lasts"
+                """
+                the session has expired by the group's clock, and nothing was done; check the clocks of this \
+                machine and the group
+                """
             return finish(.failed(CallFailure(.unavailable, sentence)), &state)
         }
         guard renewals < Self.renewalsMax else {
@@ -312,7 +316,7 @@ package struct KvCall: Sendable {
     }
 
     private mutating func afterMap(_ state: inout ClientState, _ now: Duration) -> Step {
-        guard case .askingForMap(let pause, _) = phase else { invariantFailure("a map, and nobody has asked for it") }
+        guard case .askingForMap(let pause, _) = phase else { invariantFailure("unexpected shard map") }
         guard let pause else { return proceed(&state, now) }
         return self.pause(pause, &state, now)
     }
@@ -336,7 +340,7 @@ package struct KvCall: Sendable {
 
     private mutating func giveUp(_ state: inout ClientState) -> Step {
         guard changes, mayHaveRun else { return finish(.failed(CallFailure(.unavailable, reason)), &state) }
-        let sentence = "it may or may not have been executed: \(reason)"
+        let sentence = "the write may or may not have been executed: \(reason)"
         return finish(.failed(CallFailure(.outcomeUnknown, sentence)), &state)
     }
 

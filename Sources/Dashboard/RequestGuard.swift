@@ -11,15 +11,18 @@ package struct RequestGuard: Sendable {
     /// Why the request must not be answered at all: a name that somebody else has pointed at this address (DNS
     /// rebinding) would make their page one of ours.
     package func misdirection(_ question: HTTPQuestion) -> String? {
-        guard let host = question.headers["host"], !host.isEmpty else { return "the request names no host" }
+        guard let host = question.headers["host"], !host.isEmpty else { return "the request has no Host header" }
         let name = Self.name(host).lowercased()
         if Self.isNumeric(name) || hosts.contains(name) { return nil }
-        return "this dashboard doesn't go by \"\(name)\"; use its address, or start it with --allow-host \(name)"
+        return """
+            host name "\(name)" is not allowed; use the dashboard's IP address, or start it with --allow-host \
+            \(name)
+            """
     }
 
     /// Why a question must not be answered: some cost the cluster a lot, and a browser asks them for any site that wants it.
     package static func objection(toQuestion question: HTTPQuestion) -> String? {
-        let sentence = "pages of other sites can't ask here"
+        let sentence = "cross-site requests are not allowed"
         guard let site = question.headers["sec-fetch-site"] else {
             // Towards plain HTTP on another machine browsers don't say it. They do say which languages they take, and only our
             // own pages can send the other header. What costs nothing is answered: nobody else can read it.

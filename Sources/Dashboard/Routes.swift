@@ -69,7 +69,7 @@ struct Routes: Sendable {
     private func page(_ path: String) throws(APIError) -> HTTPAnswer {
         let name = path == "/" ? "index.html" : String(path.dropFirst())
         guard let page = flotilla_page_named(name)?.pointee else {
-            throw APIError(.notFound, "there is nothing at \(path)")
+            throw APIError(.notFound, "not found: \(path)")
         }
         let bytes = Array(UnsafeBufferPointer(start: page.bytes, count: Int(page.size)))
         return .guarded(200, type: String(cString: page.type), .bytes(bytes))
@@ -103,7 +103,7 @@ struct Routes: Sendable {
         case _ where parts.count == 3 && parts[0] == "shards" && parts[2] == "content":
             return .json(200, try await content(parts[1]))
         default:
-            throw APIError(.notFound, "there is nothing at \(question.path); docs/dashboard.md lists what there is")
+            throw APIError(.notFound, "not found: \(question.path); see docs/reference/dashboard-api.md")
         }
     }
 
@@ -173,7 +173,11 @@ struct Routes: Sendable {
         let (shard, map) = try knownShard(text)
         guard checks.begin(shard) else {
             throw APIError(
-                .conflict, "shard \(shard), or \(ContentChecks.most) others, are being read already; ask again")
+                .conflict,
+                """
+                a check of shard \(shard), or \(ContentChecks.most) other checks, are already running; retry \
+                later
+                """)
         }
         defer { checks.end(shard) }
         let gid = map[shard].gid
@@ -215,7 +219,8 @@ struct Routes: Sendable {
 
     private func move(_ question: HTTPQuestion) async throws -> HTTPAnswer {
         guard allowActions else {
-            throw APIError(.forbidden, "this dashboard only shows; start it with --allow-actions to change the cluster")
+            throw APIError(
+                .forbidden, "this dashboard is read-only; start it with --allow-actions to change the cluster")
         }
         if let objection = RequestGuard.objection(question, action: "move") { throw APIError(.forbidden, objection) }
         guard let request = try? JSONDecoder().decode(MoveRequest.self, from: Data(question.body)) else {

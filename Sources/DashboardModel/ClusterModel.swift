@@ -151,7 +151,7 @@ public struct ClusterModel: Sendable {
         var nodes: [NodeTrack] = []
         for (place, address) in addresses.enumerated() {
             var node = known[address] ?? NodeTrack(gid: gid, address: address)
-            var result = answers[address] ?? .failed("it was not asked")
+            var result = answers[address] ?? .failed("not polled")
             if case .answered(let report) = result {
                 if let lie = lie(report, gid: gid, address: address, expected[address], owners) {
                     result = .failed(lie)

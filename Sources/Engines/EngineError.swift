@@ -35,8 +35,8 @@ public enum EngineError: Error, Equatable, Sendable, CustomStringConvertible {
         case .io(let place, let errno):
             switch errno {
             case 0: place
-            case EACCES, EPERM: "\(place): not permitted; give this user the right to it"
-            case EROFS: "\(place): its file system can only be read"
+            case EACCES, EPERM: "\(place): not permitted; check the owner and permissions"
+            case EROFS: "\(place): the file system is read-only"
             case EMFILE, ENFILE: "\(place): too many open files; raise the limit (`ulimit -n`)"
             default: "\(place): \(String(cString: strerror(errno))) (I/O error \(errno))"
             }

@@ -89,20 +89,24 @@ public final class NodeDirectory: Sendable {
         let bytes = try readFile(file, limit: 65_536)
         struct Format: Decodable { var format: Int }
         guard let format = try? JSONDecoder().decode(Format.self, from: Data(bytes)) else {
-            throw .corruption(place: "\(file): not an identity in JSON; restore the file from a copy")
+            throw .corruption(place: "\(file): not a valid identity file; restore the file from a copy")
         }
         if format.format > DirectoryIdentity.formatNewest {
             throw .mismatch(
-                "\(path) has format \(format.format), and this program knows formats up to "
-                    + "\(DirectoryIdentity.formatNewest); use the newer program that made it")
+                """
+                \(path) has format \(format.format), but this build supports formats up to \
+                \(DirectoryIdentity.formatNewest); use the newer program that made it
+                """)
         }
         if format.format < DirectoryIdentity.formatOldest {
             throw .mismatch(
-                "\(path) has format \(format.format), and this program knows formats from "
-                    + "\(DirectoryIdentity.formatOldest) on; replace the member with a new directory")
+                """
+                \(path) has format \(format.format), but the oldest supported format is \
+                \(DirectoryIdentity.formatOldest); replace the member with a new directory
+                """)
         }
         guard let identity = try? JSONDecoder().decode(DirectoryIdentity.self, from: Data(bytes)) else {
-            throw .corruption(place: "\(file): not an identity in JSON; restore the file from a copy")
+            throw .corruption(place: "\(file): not a valid identity file; restore the file from a copy")
         }
         return identity
     }
@@ -163,7 +167,7 @@ public final class NodeDirectory: Sendable {
                     + "made it, or choose another directory")
         }
         if let place = present.movedTo {
-            throw .mismatch("the node of \(path) lives in \(place) now; start it there")
+            throw .mismatch("\(path) was converted to \(place); start the node there")
         }
         if present.isCopy == true || fileExists("\(path)/engine/\(copyMark)") {
             throw .mismatch(
@@ -203,8 +207,10 @@ public final class NodeDirectory: Sendable {
         if let known = next.clusterId {
             guard known == clusterId else {
                 throw .mismatch(
-                    "\(path) belongs to cluster \(known), and the controllers answer for cluster \(clusterId); "
-                        + "name the right controllers, or choose another directory")
+                    """
+                    \(path) belongs to cluster \(known), but the controllers belong to cluster \(clusterId); \
+                    correct --controllers, or choose another directory
+                    """)
             }
             return
         }
@@ -268,7 +274,7 @@ public final class NodeDirectory: Sendable {
         }
         guard fileExists("\(path)/engine") else { throw .corruption(place: "\(path): engine/ is missing") }
         let lock = try DirectoryLock.working(in: path)
-        guard let present = try identity(at: path) else { throw .corruption(place: "\(path)/FLOTILLA has gone") }
+        guard let present = try identity(at: path) else { throw .corruption(place: "\(path)/FLOTILLA is missing") }
         return NodeDirectory(path: path, identity: present, lock: lock)
     }
 

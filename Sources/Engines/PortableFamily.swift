@@ -12,7 +12,7 @@ public final class PortableFamily {
     public init(_ manifest: FamilyManifest, in directory: String) throws(EngineError) {
         try manifest.verifySeal(directory)
         guard manifest.format == ChunkFormat.portable else {
-            throw .unsupported("\(directory): reading the form \(manifest.format) without its engine")
+            throw .unsupported("\(directory): reading format \(manifest.format) without its engine")
         }
         self.manifest = manifest
         self.directory = directory

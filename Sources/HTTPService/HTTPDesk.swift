@@ -40,7 +40,7 @@ struct HTTPDesk: Sendable {
                 }
             } catch is HTTPParserError {
                 try await send(
-                    refuse(400, "this is no proper HTTP request"), to: nil, isLast: true, answers, connection.channel)
+                    refuse(400, "malformed HTTP request"), to: nil, isLast: true, answers, connection.channel)
             }
             // Who is still sending would lose the answer if his side were closed now. The clock ends that.
             answers.finish()
@@ -74,7 +74,7 @@ struct HTTPDesk: Sendable {
         for (name, value) in head.headers { headers[name.lowercased()] = value }
         let method = head.method == .HEAD ? "GET" : head.method.rawValue
         guard let question = HTTPQuestion(method: method, target: head.uri, headers: headers, body: body) else {
-            return refuse(400, "the address can't be decoded")
+            return refuse(400, "the URL can't be decoded")
         }
         return await handler(question)
     }
@@ -90,7 +90,7 @@ struct HTTPDesk: Sendable {
         if let memory, case .bytes(let bytes) = answer.body, bytes.count >= Self.countedBytesMin {
             let holder = Self.holders | (gate.number(of: channel) ?? 0)
             if memory.isFull(for: holder) {
-                answer = refuse(503, "too much is held for others; try again")
+                answer = refuse(503, "the memory budget is exhausted; retry later")
             } else {
                 memory.charge(bytes.count, for: holder)
                 lease = MemoryLease(of: memory, holder: holder, bytes: bytes.count)

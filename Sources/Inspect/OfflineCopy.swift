@@ -15,7 +15,7 @@ public enum OfflineCopy {
         try checkIsOutside(copy, path)
         let source = try NodeDirectory.openStopped(path)
         if let place = source.identity.livesElsewhere {
-            throw .mismatch("the node of \(path) lives in \(place) now; copy that")
+            throw .mismatch("\(path) was converted to \(place); copy that directory")
         }
         return try make(copy) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: source.identity.engine)
@@ -31,7 +31,7 @@ public enum OfflineCopy {
     /// People remove the old directory, and a node empties its own staging area.
     private static func checkIsOutside(_ other: String, _ path: String) throws(EngineError) {
         guard !InspectFiles.isInside(other, path) else {
-            throw .mismatch("\(other) lies in \(path); choose another directory")
+            throw .mismatch("\(other) is inside \(path); choose another directory")
         }
     }
 
@@ -65,7 +65,7 @@ public enum OfflineCopy {
             guard let moved = try NodeDirectory.identity(at: place), moved.isCopy == true, moved.engine == kind,
                 moved.incarnation == source.identity.incarnation
             else {
-                throw .mismatch("the node of \(path) lives in \(place) now; convert that")
+                throw .mismatch("\(path) was converted to \(place); convert that directory")
             }
             let target = try NodeDirectory.openStopped(place)
             try target.adopt(from: source)
@@ -74,7 +74,7 @@ public enum OfflineCopy {
         guard kind != source.identity.engine else {
             throw .mismatch("\(path) is on \(kind) already; choose another engine")
         }
-        guard kind != .memory else { throw .mismatch("an engine in memory keeps no directory; choose another engine") }
+        guard kind != .memory else { throw .mismatch("the memory engine has no directory; choose another engine") }
         let copied = try make(other) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: kind)
             let copied = try copy(source, target, progress)

@@ -39,8 +39,10 @@ public final class UnfinishedOutput: Sendable {
         guard let first = entries.first(where: { $0 != name }) else { return }
         throw .mismatch(
             entries.contains(name)
-                ? "\(destination) holds what a process left that was killed while it put it in place (\(first)); "
-                    + "remove it, or choose another directory"
+                ? """
+                \(destination) holds partial output of a killed process (\(first)); remove it, or choose \
+                another directory
+                """
                 : "\(destination) is not empty (it holds \(first)); choose another directory")
     }
 
@@ -94,8 +96,10 @@ private final class UnfinishedWork: Sendable {
             try UnfinishedOutput.checkIsFree(destination)
             guard lock.isHeld || !fileExists(path) else {
                 throw .mismatch(
-                    "\(destination) holds something unfinished, and its file system doesn't say whether a process still "
-                        + "works on it; remove \(path), or choose another directory")
+                    """
+                    \(destination) holds unfinished output that another process may still be writing; remove \
+                    \(path), or choose another directory
+                    """)
             }
             state = .working(lock, placed: [])
             clear()

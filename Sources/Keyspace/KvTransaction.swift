@@ -33,10 +33,10 @@ extension KvTransaction {
         guard let first = steps.first else { return "the transaction has no steps" }
         guard steps.count + guards.count <= Limits.transactionStepsMax else {
             return
-                "the transaction has \(steps.count + guards.count) steps; at most \(Limits.transactionStepsMax) are taken"
+                "the transaction has \(steps.count + guards.count) steps; the limit is \(Limits.transactionStepsMax)"
         }
         guard payloadBytes <= Limits.transactionPayloadMax else {
-            return "the transaction has \(payloadBytes) bytes; at most \(Limits.transactionPayloadMax) are taken"
+            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax)"
         }
         if steps.count == 1, guards.isEmpty {
             switch first.action {
@@ -53,7 +53,7 @@ extension KvTransaction {
         else { return "at most \(Limits.transactionListsMax) steps of a transaction list or delete many keys" }
         let slot = Slot.of(first.key)
         for expected in guards where expected.key.isEmpty || Slot.of(expected.key) != slot {
-            return "the keys of a transaction must be of one slot"
+            return "the keys of a transaction must be in one slot; give them the same {tag}"
         }
         for step in steps {
             var names = [step.key]
@@ -63,10 +63,12 @@ extension KvTransaction {
             }
             for name in names {
                 do throws(KeyspaceError) { try Limits.check(key: name) } catch { return error.description }
-                guard Slot.of(name) == slot else { return "the keys of a transaction must be of one slot" }
+                guard Slot.of(name) == slot else {
+                    return "the keys of a transaction must be in one slot; give them the same {tag}"
+                }
             }
             if let time = step.action.time, time > Limits.timeMax {
-                return "a key ends at most \(Limits.timeMax) ms from 1970 or from now on, not \(time)"
+                return "a TTL or expiry time must be at most \(Limits.timeMax) ms, not \(time)"
             }
             if case .check(_, let count) = step.action, !(0..<steps.count).contains(count) {
                 return "a check can't skip \(count) of \(steps.count) steps"
@@ -74,10 +76,13 @@ extension KvTransaction {
             if let limit = step.action.keysMax {
                 guard Slot.isFixed(byPrefix: step.key) else {
                     return
-                        "many keys at once are of one slot if what they begin with has a whole {tag}, as \"{ann}\" has"
+                        """
+                        a prefix or range must include a whole {tag}, such as "{ann}", so that its keys are in \
+                        one slot
+                        """
                 }
                 guard step.action.bounds.allSatisfy({ $0.count <= Limits.keyBytesMax + 1 }) else {
-                    return "the ends of a range have at most \(Limits.keyBytesMax + 1) bytes"
+                    return "range bounds have at most \(Limits.keyBytesMax + 1) bytes"
                 }
                 guard (1...Limits.transactionKeysMax).contains(limit) else {
                     return "a step takes 1 to \(Limits.transactionKeysMax) keys, not \(limit)"

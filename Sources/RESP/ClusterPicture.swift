@@ -97,7 +97,7 @@ public struct ClusterPicture: Sendable, Equatable {
         }
         // Who hears of no slots at all takes it for the whole truth; told this, clients ask another node.
         if ranges.isEmpty, groups.contains(where: { !$0.slots.isEmpty }) {
-            return .error("CLUSTERDOWN this node has heard of none that serves slots")
+            return .error("CLUSTERDOWN no known node serves any slot")
         }
         return .array(ranges.sorted { $0.first < $1.first }.map(\.answer))
     }
@@ -170,7 +170,7 @@ extension RESPValue {
         case .busy: .error("TRYAGAIN \(error.message)")
         case .noSpace: .error("OOM \(error.message)")
         case .outcomeUnknown:
-            .error("UNKNOWN \(error.message); the write may have been carried out, and the connection ends")
+            .error("UNKNOWN \(error.message); the write may have been executed, closing the connection")
         default: .error("ERR \(error.message)")
         }
     }

@@ -197,7 +197,7 @@ public struct Conversation: Sendable {
                 switch turn {
                 case .clientID: return queue(.integer(id))
                 case .name: return queue(self.name.isEmpty ? .null : .bytes(self.name))
-                default: return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
+                default: return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
                 }
             }
             return take(turn)
@@ -207,7 +207,7 @@ public struct Conversation: Sendable {
             case .say(let answer): return queue(answer)
             case .ask(let question):
                 guard !question.goesThroughKeys else {
-                    return refuse(.error("ERR \(known.command.title) is not taken in a transaction"))
+                    return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
                 }
                 return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
             case .take(let steps, let isAllOrNothing, let reading):
@@ -224,7 +224,7 @@ public struct Conversation: Sendable {
             let answer = Reading(of: reading)
             guard Self.areOfOneSlot(steps) else {
                 guard isProxied, known.command.mayScatter else { return .say(Self.crossSlot) }
-                guard stamp == nil else { return .say(.error("ERR a write with a number has keys of one slot")) }
+                guard stamp == nil else { return .say(.error("ERR the keys of a numbered write must be in one slot")) }
                 return Self.scatter(steps, answer)
             }
             return take(KvTransaction(steps, isAllOrNothing: isAllOrNothing), answer)
@@ -503,7 +503,7 @@ public struct Conversation: Sendable {
 
     private mutating func watchNothing() -> RESPValue {
         guards = []
-        return .error("ERR too much is watched; nothing is any more")
+        return .error("ERR WATCH limit exceeded; all keys were unwatched")
     }
 
     private static let guardsMax = 1_024

@@ -31,7 +31,7 @@ public struct Scatter: Sendable {
         guard answered == asked else { return .wait }
         if let failure { return .done(.failure(failure)) }
         guard bytes <= Limits.transactionBytesMax else {
-            return .done(.failure(KvError(.invalidArgument, "the answer would be too long; ask for fewer keys")))
+            return .done(.failure(KvError(.invalidArgument, "the reply would be too long; ask for fewer keys")))
         }
         guard asked < parts.count else { return .done(.success(outcome)) }
         let room = longest == 0 ? Self.firstWave : (Limits.transactionBytesMax - bytes) / longest

@@ -141,7 +141,7 @@ public struct GroupRecovery: Sendable {
             let position = storage.applied.position.index
             if storage.membership == alone(life, at: position) {
                 throw .unsupported(
-                    "going on without \(name), which entry \(position + 1) needs whoever the members are")
+                    "continuing without \(name), which entry \(position + 1) requires under any membership")
             }
             rest = rest.drop { $0.index <= position }
             storage.force(alone(life, at: position), in: &batch)

@@ -27,7 +27,7 @@ extension GroupLayout {
         while true {
             let shown = try cursor.next { key, value -> Result<Bool, EngineError> in
                 guard key.count == 8, let index = bigEndianNumber(key) else {
-                    return .failure(.corruption(place: "log of group \(gid): a key that is no index"))
+                    return .failure(.corruption(place: "log of group \(gid): a key is not a valid index"))
                 }
                 if let expected, index != expected {
                     return .failure(.corruption(place: "log of group \(gid): entry \(expected) is missing"))

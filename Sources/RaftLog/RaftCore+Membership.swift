@@ -9,7 +9,7 @@ extension RaftCore {
 
         public var description: String {
             switch self {
-            case .notLeader: "this replica doesn't lead the group"
+            case .notLeader: "this replica is not the leader"
             case .busy: "another membership change is under way; try again"
             case .invalid(let error): error.description
             }

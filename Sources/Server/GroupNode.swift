@@ -89,9 +89,11 @@ public final class GroupNode: Sendable {
         let answered = theirs.hexadecimal
         guard answered != own else { return }
         throw EngineError.mismatch(
-            "\(options.directory) belongs to cluster \(own), and the controllers at "
-                + "\(options.controllers.joined(separator: ", ")) answer for cluster \(answered); name the right "
-                + "controllers, or choose another directory")
+            """
+            \(options.directory) belongs to cluster \(own), but the controllers at \
+            \(options.controllers.joined(separator: ", ")) belong to cluster \(answered); correct --controllers, \
+            or choose another directory
+            """)
     }
 
     /// Why the node can no longer work, once it can't.

@@ -57,10 +57,10 @@ extension GroupMachine {
         switch record.state {
         case .frozen(_, shard.epoch): return .over(.stepped)
         case .frozen(_, let epoch): return .over(.outOfStep("shard \(shard.shard) is frozen under epoch \(epoch)"))
-        case .gone: return .over(.outOfStep("shard \(shard.shard) has gone under epoch \(record.epoch)"))
+        case .gone: return .over(.outOfStep("shard \(shard.shard) was removed under epoch \(record.epoch)"))
         case .serving:
             guard shard.epoch > record.epoch, shard.epoch > record.rejectedEpoch else {
-                return .over(.outOfStep("epoch \(shard.epoch) of shard \(shard.shard) is over"))
+                return .over(.outOfStep("epoch \(shard.epoch) of shard \(shard.shard) is stale"))
             }
             if let tracking = record.tracking, tracking.epoch > shard.epoch {
                 return .over(.outOfStep("shard \(shard.shard) is being copied under epoch \(tracking.epoch)"))
@@ -98,7 +98,7 @@ extension GroupMachine {
         let byKey = ChangeRows.key(of: key)
         if let earlier = try context.get(notes, byKey) {
             guard let last = earlier.withUnsafeBytes({ bigEndianNumber($0) }) else {
-                throw .corruption(place: "the notes of what changes in shard \(shard)")
+                throw .corruption(place: "the change-tracking rows of shard \(shard)")
             }
             if last == index { return }
             context.delete(notes, ChangeRows.key(last, key))
@@ -173,7 +173,7 @@ extension GroupMachine {
         case .frozen where plant == .abandonsFrozen: record.state = .serving
         case .frozen(let target, shard.epoch):
             return .outOfStep("shard \(shard.shard) is frozen under epoch \(shard.epoch); group \(target) decides")
-        case .gone: return .outOfStep("shard \(shard.shard) has gone under epoch \(record.epoch)")
+        case .gone: return .outOfStep("shard \(shard.shard) was removed under epoch \(record.epoch)")
         case .serving, .frozen: break
         }
         guard shard.epoch > record.epoch else {
@@ -194,7 +194,7 @@ extension GroupMachine {
     mutating func thaw(_ shard: ShardEpoch, in context: inout ApplyContext) -> GroupReply {
         guard var record = shards[shard.shard] else { return .outOfStep("shard \(shard.shard) was never here") }
         switch record.state {
-        case .gone: return .outOfStep("shard \(shard.shard) has gone under epoch \(record.epoch)")
+        case .gone: return .outOfStep("shard \(shard.shard) was removed under epoch \(record.epoch)")
         case .frozen(_, let epoch) where epoch >= shard.epoch:
             return .outOfStep("shard \(shard.shard) is frozen under epoch \(epoch)")
         case .frozen(_, let epoch): record.rejectedEpoch = max(record.rejectedEpoch, epoch)
@@ -306,6 +306,6 @@ extension GroupMachine {
 
     private static func isOver(_ shard: ShardEpoch) -> GroupReply {
         .outOfStep(
-            "the move of shard \(shard.shard) under epoch \(shard.epoch) is over: a later one has come here since")
+            "the migration of shard \(shard.shard) under epoch \(shard.epoch) was superseded by a later one")
     }
 }

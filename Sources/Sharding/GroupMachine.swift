@@ -328,7 +328,10 @@ public struct GroupMachine: StateMachine {
         switch sessions.values[place].admit(stamp) {
         case .answered(let answer): return .success(answer)
         case .forgotten:
-            return .failure(.invalid("write \(stamp.sequence) of the session was answered, and its answer forgotten"))
+            return .failure(
+                .invalid(
+                    "write \(stamp.sequence) of the session was already acknowledged, and its result is no longer kept")
+            )
         case .full(let count): return .failure(.busy("the session has \(count) unanswered writes in shard \(shard)"))
         case .admitted(let hasForgotten): isChanged = isChanged || hasForgotten
         }
@@ -379,19 +382,23 @@ public struct GroupMachine: StateMachine {
         }
         guard known.count < SessionLimits.rowsMax else {
             return .failure(
-                .busy("shard \(key.shard) remembers \(SessionLimits.rowsMax) sessions that were closed lately"))
+                .busy("shard \(key.shard) has reached its limit of \(SessionLimits.rowsMax) recently closed sessions"))
         }
         guard stamp.origin == 0 || known.count(of: stamp.origin) < SessionLimits.rowsOfOriginMax else {
             return .failure(
                 .busy(
-                    "this client's address has closed \(SessionLimits.rowsOfOriginMax) sessions in shard \(key.shard) "
-                        + "lately; keep a client, and with it its session, for many writes"))
+                    """
+                    this client's address recently closed \(SessionLimits.rowsOfOriginMax) sessions in shard \
+                    \(key.shard); reuse one client for many writes
+                    """))
         }
         guard stamp.origin == 0 || known.open(of: stamp.origin) < SessionLimits.sessionsOfOriginMax else {
             return .failure(
                 .busy(
-                    "this client's address has \(SessionLimits.sessionsOfOriginMax) sessions in shard \(key.shard); close "
-                        + "clients that are no longer used, or give sessions a shorter life"))
+                    """
+                    this client's address has \(SessionLimits.sessionsOfOriginMax) sessions in shard \
+                    \(key.shard); close unused clients, or shorten the session lifetime
+                    """))
         }
         let entry = SessionIndex.Entry(end: stamp.end, token: key.token.bytes, origin: stamp.origin)
         indexes[key.shard]?.insert(entry)
@@ -404,7 +411,9 @@ public struct GroupMachine: StateMachine {
 
     private mutating func keep(_ row: SessionRow, as key: SessionKey) -> Sessions.Index {
         sessions[key] = row
-        guard let place = sessions.index(forKey: key) else { invariantFailure("a row that was just kept isn't there") }
+        guard let place = sessions.index(forKey: key) else {
+            invariantFailure("a row that was just written is missing")
+        }
         return place
     }
 

@@ -380,7 +380,7 @@ public struct GroupReader {
             notes, lower: ChangeRows.key(index + 1), upper: [ChangeRows.byIndex + 1], reverse: false, reading: .keys)
         var (bytes, last) = (0, LogIndex?.none)
         while let note = try cursor.next({ key, _ in ChangeRows.read(key) }) {
-            guard let note else { throw .corruption(place: "the notes of what changes in shard \(shard.shard)") }
+            guard let note else { throw .corruption(place: "the change-tracking rows of shard \(shard.shard)") }
             if let last, note.index != last, bytes >= bytesMax || page.rows.count >= Self.changesMax {
                 (page.through, page.isAll) = (last, false)
                 break

@@ -37,7 +37,7 @@ extension HeldMap {
     }
 
     private static let lost = ControllerRefusal(
-        .precondition, "the hold on moves has ended; moves may have started since: begin again")
+        .precondition, "the hold on moves has expired and migrations may have started; repeat the backup")
 
     mutating func move(_ shard: ShardID, to gid: GroupID, pins: Bool = false) throws(ControllerRefusal) {
         guard hold != nil else { return try map.move(shard, to: gid, pins: pins) }
@@ -57,8 +57,11 @@ extension HeldMap {
             throw ControllerRefusal(
                 .precondition,
                 place == .none
-                    ? "no group has shard \(shard) yet; say where it is to be, as in `controller pin \(shard) GID`"
-                    : "group \(place) is leaving; say where shard \(shard) is to be, as in `controller pin \(shard) GID`"
+                    ? "no group has shard \(shard) yet; give a group: `controller pin \(shard) GID`"
+                    : """
+                    group \(place) is leaving; give another group for shard \(shard): `controller pin \
+                    \(shard) GID`
+                    """
             )
         }
         map.pinned.insert(shard)

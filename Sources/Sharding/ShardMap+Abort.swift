@@ -11,7 +11,7 @@ extension ShardMap {
     mutating func abort(_ shard: ShardID, isForced: Bool, isHeld: Bool) throws(ControllerRefusal) {
         guard let row = row(shard) else { throw outOfRange(shard) }
         guard let move = row.move else {
-            throw ControllerRefusal(.precondition, "shard \(shard) is not on the move; `query` shows what is")
+            throw ControllerRefusal(.precondition, "shard \(shard) is not migrating; `query` lists the migrations")
         }
         switch move.phase {
         case .rejected: return
@@ -20,8 +20,10 @@ extension ShardMap {
         case .collecting where !isForced:
             throw ControllerRefusal(
                 .precondition,
-                "group \(move.to) has taken shard \(shard) over already; `controller move \(shard) \(move.from)` brings it "
-                    + "back")
+                """
+                group \(move.to) has already activated shard \(shard); `controller move \(shard) \(move.from)` \
+                moves it back
+                """)
         case .moving, .aborting, .collecting:
             overrule(move, of: shard)
             moveHasEnded(isHeld: isHeld, avoiding: [shard: move.to])

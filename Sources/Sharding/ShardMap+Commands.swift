@@ -72,8 +72,10 @@ extension ShardMap {
             guard group.identity.isEmpty || group.identity == identity else {
                 throw ControllerRefusal(
                     .precondition,
-                    "group \(gid) was founded anew: what it had is lost; restore it from a backup, or give it up with "
-                        + "`controller give-up \(gid)`")
+                    """
+                    group \(gid) was re-bootstrapped and its data is lost; restore it from a backup, or run \
+                    `controller give-up \(gid)`
+                    """)
             }
             group.identity = identity
             groups[gid] = group
@@ -167,8 +169,10 @@ extension ShardMap {
             if pinned.contains(shard) {
                 throw ControllerRefusal(
                     .precondition,
-                    "shard \(shard) is pinned to group \(destination(shard)); `controller pin \(shard) \(gid)` moves it and "
-                        + "keeps it there, `controller unpin \(shard)` lets it go")
+                    """
+                    shard \(shard) is pinned to group \(destination(shard)); move it with `controller pin \
+                    \(shard) \(gid)`, or run `controller unpin \(shard)`
+                    """)
             }
             if group.weight == .zero {
                 throw ControllerRefusal(
@@ -179,7 +183,7 @@ extension ShardMap {
         }
         if let move = row.move {
             throw ControllerRefusal(
-                .busy, "shard \(shard) is on its way from group \(move.from) to group \(move.to); try again later")
+                .busy, "shard \(shard) is migrating from group \(move.from) to group \(move.to); try again later")
         }
         send(shard, to: gid)
     }

@@ -41,7 +41,9 @@ extension ShardMap {
         let names = named.joined(separator: ", ") + (shards.count > named.count ? ", …" : "")
         return ControllerRefusal(
             .precondition,
-            "\(shards.count == 1 ? "shard \(names) is" : "\(shards.count) shards (\(names)) are") pinned to group \(gid); "
-                + "`controller unpin \(named.joined(separator: " "))` lets \(shards.count == 1 ? "it" : "them") go")
+            """
+            \(shards.count == 1 ? "shard \(names) is" : "\(shards.count) shards (\(names)) are") pinned to group \
+            \(gid); run `controller unpin \(named.joined(separator: " "))` first
+            """)
     }
 }

@@ -187,6 +187,8 @@ struct TransactionRun {
 
 extension KvTransaction {
     static let tooLarge =
-        "the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or answer more than "
-        + "\(Limits.transactionAnswersMax) while it writes; take fewer steps at once"
+        """
+        the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or write and return \
+        more than \(Limits.transactionAnswersMax) bytes; split it
+        """
 }

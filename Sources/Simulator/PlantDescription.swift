@@ -37,32 +37,32 @@ extension Simulation.Plant: PlantedBug {
         switch self {
         case .acknowledgeBeforeSync:
             PlantDescription(
-                "the disk says \"done\" before anything is synced",
+                "the disk reports completion before syncing",
                 "Raft, Figure 2: persistent state; Jepsen on NATS 2.12.1",
                 ["was on disk", "may lose", "may take it away", "on the disks of a quorum"])
         case .wipedDiskVotes:
             PlantDescription(
-                "a wiped disk takes part as if nothing had happened",
+                "a node with a wiped disk keeps its membership",
                 "dissertation, section 11.7.2; TigerBeetle #2996",
                 ["had promised", "on the disks of a quorum", "lacks committed", "voted in term"])
         case .unconfirmedReads:
             PlantDescription(
-                "reads are answered without asking whether the replica still leads",
+                "reads are served without confirming leadership",
                 "dissertation, section 6.4",
                 ["answered a read"])
         case .openWithoutSync:
             PlantDescription(
-                "what a killed process left in the system's cache counts as durable",
-                "the issue \"Hard to break\", 2",
+                "unsynced data left in the page cache by a killed process counts as durable",
+                "Flotilla regression",
                 ["power cut may take it away"])
         case .goesOnAfterFailedSync:
             PlantDescription(
-                "a sync has failed, and the process goes on as if it hadn't",
+                "the process continues after a failed sync",
                 "PostgreSQL's fsync surprise, 2018; TigerBeetle's protocol-aware recovery",
                 ["was on disk", "may lose", "may take it away", "on the disks of a quorum", "promised"])
         case .votesTwice:
             PlantDescription(
-                "whoever asks last gets the vote",
+                "a replica votes more than once in a term",
                 "Raft, section 5.2",
                 ["voted in term", "two leaders"])
         case .voteIgnoresLog:
@@ -92,32 +92,32 @@ extension Simulation.Plant: PlantedBug {
                 ["asked for votes in term"])
         case .noVoteLease:
             PlantDescription(
-                "who hears from a leader helps to depose it",
+                "a replica grants votes while its leader is alive",
                 "dissertation, section 4.2.3",
                 ["a majority heard its leader", "nothing failed"])
         case .noCheckQuorum:
             PlantDescription(
-                "a leader that a majority doesn't answer stays in office",
+                "a leader without a quorum does not step down",
                 "dissertation, section 6.2",
                 ["no majority has answered"])
         case .noStallStepDown:
             PlantDescription(
-                "a leader whose disk stands still stays in office",
+                "a leader with a stalled disk does not step down",
                 "etcd #15247",
                 ["its disk has stood still"])
         case .standingDiskCampaigns:
             PlantDescription(
-                "a replica whose disk stands still goes on asking for pre-votes",
-                "ours, of November 2026; found by the trials of this simulation",
+                "a replica with a stalled disk keeps requesting pre-votes",
+                "Flotilla regression",
                 ["asks for votes, and its disk", "no other leader", "nobody has led"])
         case .timeoutsNotRandom:
             PlantDescription(
-                "all followers lose their patience at once",
+                "election timeouts are not randomized",
                 "Raft, section 5.2",
                 ["no other leader", "nobody has led"])
         case .transferNeverEnds:
             PlantDescription(
-                "a hand-over that fails isn't given up",
+                "a failed leadership transfer is never cancelled",
                 "dissertation, section 3.10; tikv #19922",
                 ["still hands over", "has had no answer"])
         case .countsOldTerms:
@@ -132,7 +132,7 @@ extension Simulation.Plant: PlantedBug {
                 ["on the disks of a quorum", "has not said so"])
         case .takesStaleHeartbeatReplies:
             PlantDescription(
-                "an answer to a heartbeat of an earlier term counts",
+                "a heartbeat response from an earlier term counts",
                 "dissertation, section 6.4; etcd #20418",
                 ["answered a read", "has not said so"])
         case .commitsToLogEnd:
@@ -147,31 +147,31 @@ extension Simulation.Plant: PlantedBug {
                 ["for committed"])
         case .acknowledgesWholeLog:
             PlantDescription(
-                "a follower acknowledges its whole log, not what it was sent",
+                "a follower acknowledges its whole log instead of the entries received",
                 "Raft, Figure 2: matchIndex",
                 ["on the disks of a quorum", "for committed", "doesn't have"])
         case .acknowledgesBeforeSaving:
             PlantDescription(
-                "an acknowledgement leaves before the entries are on disk",
+                "an acknowledgement is sent before the entries are on disk",
                 "Raft, Figure 2: persistent state before answers",
                 ["acknowledged entr"])
         case .promisesUnwritten:
             PlantDescription(
-                "an acknowledgement leaves with the first of several writes that it promises",
-                "ours, of November 2026",
+                "an acknowledgement is sent after only the first of the writes it covers",
+                "Flotilla regression",
                 ["acknowledged entr", "asked for votes", "promised its vote"])
         case .truncatesWhatAgrees:
             PlantDescription(
-                "an append cuts off what follows it, even if it agrees",
+                "an append truncates later entries even without a conflict",
                 "Raft, Figure 2: AppendEntries, rule 3",
                 ["on the disks of a quorum", "lacks committed"])
         case .staleCompletionVouches:
             PlantDescription(
-                "the late completion of a write vouches for what has replaced it",
+                "a late write completion marks replacement entries as durable",
                 "etcd raft: the append ABA race",
                 ["on the disks of a quorum"],
                 defence:
-                    "only a leader counts its own disk, and its vote for itself was written behind all that was replaced"
+                    "only a leader counts its own disk, and its vote was written after all replaced entries"
             )
         case .inflightNeverCleared:
             PlantDescription(
@@ -180,60 +180,63 @@ extension Simulation.Plant: PlantedBug {
                 ["in flight that are answered"])
         case .noAdmission:
             PlantDescription(
-                "proposals are taken however much waits",
+                "the proposal queue is unbounded",
                 "etcd raft: MaxUncommittedEntriesSize",
                 ["beyond its bound"])
         case .appliesUnwritten:
             PlantDescription(
-                "what is committed is applied before it is in the own log",
-                "ours, of October 2026",
+                "committed entries are applied before they are in the local log",
+                "Flotilla regression",
                 ["its log ends with", "its log goes to"])
         case .forgetsCommittedChanges:
             PlantDescription(
-                "after a restart a replica campaigns by the members before committed changes",
-                "decision 0022; the issue \"Hard to break\", 1",
+                "a restarted replica campaigns with an outdated membership",
+                "decision 0022",
                 ["changes ago", "two leaders", "lacks committed", "for committed", "hasn't applied the change"])
         case .secondChange:
             PlantDescription(
-                "a change of members is taken while another is under way",
+                "a membership change is accepted while another is pending",
                 "dissertation, section 4.1",
                 ["changes ago", "for committed", "on the disks of a quorum"])
         case .changeBeforeOpening:
             PlantDescription(
-                "a change of members is taken before the leader's term has begun",
+                "a membership change is accepted before the leader commits an entry of its term",
                 "Ongaro, raft-dev, July 2015",
                 ["changes ago"],
                 defence:
-                    "a change needs all changes in the own log to be applied (RaftCore.propose), and Leader Completeness brings every committed one into it"
+                    """
+                    RaftCore.propose requires all membership changes in the log to be applied, and by Leader \
+                    Completeness the log has every committed one
+                    """
             )
         case .campaignsBeforeApplying:
             PlantDescription(
-                "who knows of a committed change and hasn't applied it campaigns",
+                "a replica campaigns before applying a committed membership change",
                 "etcd #7280",
                 ["changes ago", "hasn't applied the change"])
         case .membershipUnsynced:
             PlantDescription(
-                "a change of members is applied and may be lost from the disk",
+                "an applied membership change is not synced",
                 "etcd #7280's sibling; decision 0018",
                 ["may lose"])
         case .countsLearners:
             PlantDescription(
-                "members without a vote are counted for commits",
+                "learners count toward the commit quorum",
                 "dissertation, section 4.2.1",
                 ["on the disks of a quorum"])
         case .ignoresLives:
             PlantDescription(
-                "messages to and from an earlier life count",
+                "messages of an earlier incarnation are accepted",
                 "TigerBeetle #2996",
                 ["voted in term", "on the disks of a quorum", "lacks committed", "for committed", "has not said so"])
         case .vouchesWhileBlocked:
             PlantDescription(
-                "a change of votes is acknowledged whatever this replica has applied",
-                "decision 0026; found by the simulation of a whole cluster, November 2026",
+                "a voter change is acknowledged before the previous one is applied",
+                "decision 0026",
                 ["lack what was staged"])
         case .keepsProgressOfLostDisk:
             PlantDescription(
-                "what a member acknowledged before its disk was lost counts for the new one",
+                "a replaced member inherits the match index of its lost disk",
                 "TigerBeetle #2996",
                 ["on the disks of a quorum", "has not said so"])
         case .readsBeforeOpening:
@@ -243,18 +246,18 @@ extension Simulation.Plant: PlantedBug {
                 ["answered a read"])
         case .readsJoinOpenRound:
             PlantDescription(
-                "a read takes answers to a question that was asked before it began",
+                "a read joins a ReadIndex round that started before it",
                 "etcd #20418",
                 ["answered a read", "no majority was asked"])
         case .readsBeforeApplying:
             PlantDescription(
-                "a confirmed read is answered from a state that isn't there yet",
+                "a read is served before its read index is applied",
                 "dissertation, section 6.4, step 4",
                 ["answered a read"])
         case .trustsOwnClock:
             PlantDescription(
-                "the leader's own clock is the group's",
-                "decision 0023; the issue \"Hard to break\", 8",
+                "the leader's clock alone sets log time",
+                "decision 0023",
                 ["ahead of the time"])
         case .logTimeBackwards:
             PlantDescription(
@@ -263,17 +266,17 @@ extension Simulation.Plant: PlantedBug {
                 ["the largest stamp so far"])
         case .snapshotKeepsTerm:
             PlantDescription(
-                "a snapshot of a later term leaves the own term as it was",
-                "the issue \"Hard to break\", 3",
+                "a snapshot from a later term does not raise the replica's term",
+                "Flotilla regression",
                 ["its log ends with term", "acknowledged", "for committed", "on the disks of a quorum", "after term"])
         case .snapshotForgetsVote:
             PlantDescription(
-                "a snapshot replaces what this replica has promised",
+                "a snapshot overwrites the replica's term and vote",
                 "Raft, Figure 2: persistent state",
                 ["before the term was on disk", "had promised", "before it was on disk"])
         case .snapshotDropsAcknowledged:
             PlantDescription(
-                "a snapshot that the log holds takes the entries after it",
+                "a snapshot that matches the log discards later entries",
                 "Raft, Figure 13, rule 6",
                 ["on the disks of a quorum", "lacks committed", "could be elected"])
         case .keepsOldLogRows:
@@ -289,7 +292,7 @@ extension Simulation.Plant: PlantedBug {
         case .dropsBeforeDurable:
             PlantDescription(
                 "a family is dropped while the disk still maps it",
-                "ours, of October 2026",
+                "Flotilla regression",
                 ["its disk still maps"])
         case .sweepsStaged:
             PlantDescription(

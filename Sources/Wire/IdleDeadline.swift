@@ -3,7 +3,7 @@ internal import Synchronization
 /// Nothing came for so long that the other side counts as broken.
 public struct IdleTooLong: Error, CustomStringConvertible {
     public var limit: Duration
-    public var description: String { "nothing came for \(limit.components.seconds) s" }
+    public var description: String { "no data received for \(limit.components.seconds) s" }
 }
 
 /// Says that something got on. Made by `withIdleDeadline`.

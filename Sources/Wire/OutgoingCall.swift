@@ -79,7 +79,7 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
 
     func heardAll(_ failure: RPCError?) { conclude(failure) }
 
-    func end() { conclude(RPCError(code: .unavailable, message: "the call broke off before its answer was whole")) }
+    func end() { conclude(RPCError(code: .unavailable, message: "the call ended before the response was complete")) }
 
     // MARK: - In its tasks
 

@@ -87,7 +87,7 @@ struct Search<Run: SimulatedRun> {
     private func progress(_ state: State, _ seconds: Double) -> String {
         let virtual = Double(state.total?.virtualTime ?? 0) / 1_000
         let rate = Int(virtual / max(seconds, 0.001) / Double(jobs))
-        return "\(Int(seconds)) s: \(state.passed) seeds, \(Int(virtual)) virtual seconds, \(rate) a second and core"
+        return "\(Int(seconds)) s: \(state.passed) seeds, \(Int(virtual)) virtual seconds, \(rate) per second per core"
     }
 
     /// Every job takes the next seed, until there are none or an earlier one has found something.
@@ -150,7 +150,7 @@ struct Search<Run: SimulatedRun> {
         }
         try StandardOutput.writeLine("seed \(seed): \(finding.sentence)")
         let small = shrinks ? try shrink(finding) : finding
-        if small.sentence != finding.sentence { try StandardOutput.writeLine("made small: \(small.sentence)") }
+        if small.sentence != finding.sentence { try StandardOutput.writeLine("minimized: \(small.sentence)") }
         if small.report == nil { try printTail(small.options) }
         try StandardOutput.writeLine("repeat with: \(repetition(small.options)) --trace")
         return false

@@ -7,7 +7,7 @@ internal import Simulator
 struct SimulatorCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "flotilla-sim",
-        abstract: "Runs seeded groups of replicas under virtual time, with faults, and checks the invariants of Raft.",
+        abstract: "Simulate Raft groups deterministically under faults and check their invariants.",
         discussion: """
             With --world it runs a whole cluster: a controller, groups, and clients whose histories must be \
             linearizable.
@@ -20,22 +20,22 @@ struct SimulatorCommand: ParsableCommand {
 
     @Option(help: "Run this one seed; with --for, begin with it.") var seed: UInt64?
     @Option(help: "Run all seeds of a range, as A..B (both included).") var seeds: String?
-    @Option(name: .customLong("for"), help: "Run seeds until so much time is up: 90s, 30m, 8h.") var time: String?
-    @Option(help: "Run so many seeds at once, each job in a process of its own.") var jobs: Int = 1
+    @Option(name: .customLong("for"), help: "Run seeds for this duration, such as 90s, 30m or 8h.") var time: String?
+    @Option(help: "Number of parallel worker processes.") var jobs: Int = 1
     @Flag(help: "Print every event of the run.") var trace = false
     @Flag(help: "Run a whole cluster instead of one group.") var world = false
-    @Flag(help: "List the bugs that can be put back, with what is wrong and where it comes from.") var plants = false
+    @Flag(help: "List the injectable bugs with their descriptions and sources.") var plants = false
     @Option(
-        help: "Put a known bug back: a name from --plants, which also says what is run. Without seeds: 1..2000.")
+        help: "Inject a bug from --plants. Default seeds: 1..2000.")
     var plant: String?
-    @Flag(help: "With --plant: pass over seeds that find the bug in another way than by its own reason.")
+    @Flag(help: "With --plant: skip seeds that fail on an invariant other than the expected one.")
     var ownReason = false
-    @Option(help: "Make the run smaller, as a finding says that was made small: faults=3,skip=1+2.")
+    @Option(help: "Replay a minimized failure with its printed settings, such as faults=3,skip=1+2.")
     var reduce: String?
-    @Flag(inversion: .prefixedNo, help: "Make a finding small before it is printed.") var shrink = true
+    @Flag(inversion: .prefixedNo, help: "Minimize a failure before printing it.") var shrink = true
     @Option(help: "With --world: put the nodes on rocksdb, lmdb or sqlite, in temporary directories.") var engine:
         String?
-    @Option(help: "With --world: a run about one thing: hot-shard or long-copy.") var scenario: String?
+    @Option(help: "With --world: run the hot-shard or long-copy scenario.") var scenario: String?
     @Flag(help: .hidden) var worker = false
 
     /// Months of running; more than so many can't be counted up.
@@ -50,20 +50,22 @@ struct SimulatorCommand: ParsableCommand {
             guard seeds == nil else {
                 throw ValidationError("Give either --seeds or --for; --seed N says where to begin.")
             }
-            guard Self.seconds(time) != nil else { throw ValidationError("--for wants a time such as 90s, 30m or 8h.") }
+            guard Self.seconds(time) != nil else {
+                throw ValidationError("--for takes a duration such as 90s, 30m or 8h.")
+            }
         } else if seed != nil && seeds != nil || seed == nil && seeds == nil && plant == nil {
             throw ValidationError("Give either --seed N, --seeds A..B or --for TIME.")
         }
         if let seeds {
             guard let range = Self.range(seeds) else {
-                throw ValidationError("--seeds wants A..B with A <= B, as in 1..200.")
+                throw ValidationError("--seeds takes A..B with A <= B, as in 1..200.")
             }
             if range.upperBound - range.lowerBound >= Self.seedsMax {
                 throw ValidationError("--seeds takes at most \(Self.seedsMax) seeds.")
             }
         }
         guard (1...Self.jobsMax).contains(jobs) else {
-            throw ValidationError("--jobs wants a number from 1 to \(Self.jobsMax).")
+            throw ValidationError("--jobs takes a number from 1 to \(Self.jobsMax).")
         }
         if trace, seed == nil || time != nil { throw ValidationError("--trace goes with --seed N.") }
         if ownReason, plant == nil { throw ValidationError("--own-reason goes with --plant.") }
@@ -71,7 +73,7 @@ struct SimulatorCommand: ParsableCommand {
         if let engine {
             guard isWorld else { throw ValidationError("--engine goes with --world.") }
             guard RealDisks(engine: engine, path: "") != nil else {
-                throw ValidationError("--engine wants rocksdb, lmdb or sqlite, not \"\(engine)\".")
+                throw ValidationError("--engine takes rocksdb, lmdb or sqlite, not \"\(engine)\".")
             }
         }
         _ = isWorld ? try options(of: World.self, 0).seed : try options(of: Simulation.self, 0).seed
@@ -80,9 +82,9 @@ struct SimulatorCommand: ParsableCommand {
     private func checkPlant() throws {
         guard let plant else { return }
         switch (Simulation.Plant(rawValue: plant), World.Plant(rawValue: plant)) {
-        case (nil, nil): throw ValidationError("There is no planted bug \"\(plant)\"; --plants lists them.")
+        case (nil, nil): throw ValidationError("There is no injectable bug \"\(plant)\"; --plants lists them.")
         case (_?, nil) where world:
-            throw ValidationError("\"\(plant)\" is a bug of one group: leave out --world.")
+            throw ValidationError("\"\(plant)\" applies to the single-group simulation; leave out --world.")
         default: return
         }
     }
@@ -115,7 +117,7 @@ struct SimulatorCommand: ParsableCommand {
         }
         for text in (reduce ?? "").split(separator: ",") {
             guard let reduction = Reduction(text: String(text)), options.reduce(reduction) else {
-                throw ValidationError("--reduce doesn't know \"\(text)\"; it takes what a finding was printed with.")
+                throw ValidationError("Invalid --reduce value \"\(text)\"; use the settings printed with a failure.")
             }
         }
         if let engine, let directory, let disks = RealDisks(engine: engine, path: directory) {
@@ -156,7 +158,7 @@ struct SimulatorCommand: ParsableCommand {
             for plant in plants {
                 let name = plant.rawValue
                 let gap = String(repeating: " ", count: max(1, 30 - name.count))
-                let defence = plant.description.defence.map { "; changes no history: " + $0 } ?? ""
+                let defence = plant.description.defence.map { "; not observable: " + $0 } ?? ""
                 try StandardOutput.writeLine(
                     "  \(name)\(gap)\(plant.description.wrong) (\(plant.description.source))\(defence)")
             }

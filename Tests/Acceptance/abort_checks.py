@@ -75,10 +75,10 @@ def a_move_to_a_group_that_is_down_can_be_aborted(engine):
         number = cluster.query()["config"]
         for arguments in (["--abort"], ["--force-abort", "--accept-loss"]):
             code, _, err = cluster.cli("controller", "move", "0", *arguments)
-            require(code == 1 and "shard 0 is not on the move" in err, f"{arguments}: exit {code}: {err}")
+            require(code == 1 and "shard 0 is not migrating" in err, f"{arguments}: exit {code}: {err}")
         for arguments, words in (
             (["7", "--abort"], "out of range"),
-            (["0", "101", "--abort"], "names no group"), (["0", "--accept-loss"], "--force-abort"),
+            (["0", "101", "--abort"], "leave the GID out"), (["0", "--accept-loss"], "--force-abort"),
             (["0", "--force-abort"], "--accept-loss"), (["0", "--abort", "--force-abort"], "not both"), (["0"], "<gid>"),
         ):
             code, _, err = cluster.cli("controller", "move", *arguments)
@@ -160,7 +160,7 @@ def a_shard_that_only_its_lost_target_had_begins_empty_by_force(engine):
         wait_for("the shard", lambda: cluster.cli("kv", "scan", "--limit", "100", "--timeout", "5")[0] == 0, 30)
         found = cluster.contents()
         require(found and found.items() < keys.items(), f"{len(found)} keys are left")
-        require(any("shard 0 begins here with nothing" in node.log_text() for node in cluster.group(100)), "nobody says so")
+        require(any("shard 0 starts empty" in node.log_text() for node in cluster.group(100)), "nobody says so")
         cluster.put_many(list(keys.items()))
         cluster.run("controller", "leave", "101")
         back_up(cluster)

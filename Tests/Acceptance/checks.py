@@ -252,7 +252,7 @@ def a_controller_on_other_machines_is_followed(engine):
             added = Node(cluster, 0, gone.number + 3, engine)
             cluster.nodes.append(added)
             added.start()
-            wait_for("the new node to wait", lambda: "takes no part until" in added.log_text())
+            wait_for("the new node to wait", lambda: "is not a member of the group" in added.log_text())
 
             def leader():
                 rows = cluster.json("group", "member", "list", "--node", added.address if gone.process is None else gone.address)
@@ -293,7 +293,7 @@ def members_are_added_and_removed_one_at_a_time(engine):
         added = Node(cluster, 100, 3, engine)
         cluster.nodes.append(added)
         added.start()
-        wait_for("the new node to wait", lambda: "takes no part until" in added.log_text())
+        wait_for("the new node to wait", lambda: "is not a member of the group" in added.log_text())
         leader = cluster.leader(100)
         cluster.run("group", "member", "add", "3", added.address, "--node", leader.address, timeout=60)
         code, _, err = cluster.cli("group", "member", "add", "3", added.address, "--node", leader.address)

@@ -70,7 +70,7 @@ def output_that_cannot_be_written_is_no_success(engine):
                 require_no_crash(words, code, err)
                 require(code == 1, f"{words} {target}: exit {code}: {err}")
                 require(f"can't write to standard output: {reason}" in err, f"{words} {target}: {err}")
-                require(("is done" in err) == is_done, f"{words} {target}: {err}")
+                require(("operation succeeded" in err) == is_done, f"{words} {target}: {err}")
             require(cluster.get("mine") == "12" and cluster.get("key2") is None, "what is done isn't")
             cluster.run("kv", "delete", "mine")
             cluster.run("kv", "put", "key2", "v")
@@ -369,7 +369,7 @@ MISTAKES = [
     ("snapshot restore --from=a --out=o --controllers=a:1 --group=1=a", "HOST:PORT"),
     *((f"kv get k --endpoints={text}", "HOST:PORT") for text in (
         "", ",,", "nowhere", "a:0", "a:65536", "10.0.0.256:1", "http://a:1", "a:1,b", ":1")),
-    ("controller join 100=0.0.0.0:1", "no single machine's"), ("group serve --gid=1 --id=0 --cluster=224.0.0.1:1 --db=d", "--listen"),
+    ("controller join 100=0.0.0.0:1", "does not identify a single host"), ("group serve --gid=1 --id=0 --cluster=224.0.0.1:1 --db=d", "--listen"),
     ("controller query --endpoints=,,", "HOST:PORT"), ("controller join 100=localhost", "HOST:PORT"),
     ("controller join 100=", "HOST:PORT"), ("controller join 0=a:1", "above 0"), ("controller join xyz", "is not GID="),
     ("controller join 100=a:1 100=b:1", "named twice"), ("group status --node=a", "HOST:PORT"),
@@ -422,7 +422,7 @@ def what_others_can_reach_is_opened_only_on_purpose(engine):
             return done.returncode, done.stderr.decode()
 
         keys, state, redis = (
-            f"change everything at {host}:7001", f"see how the node is at {host}:7002", f"use Redis' commands at {host}:7003")
+            f"change everything at {host}:7001", f"read the node's metrics at {host}:7002", f"run Redis commands at {host}:7003")
         for words, named, silent in (
                 (["controller", "serve", *node], [keys], []), (group, [keys], []),
                 (["controller", "serve", *node, "--http-port=7002"], [keys, state], []),

@@ -38,7 +38,7 @@ def a_member_that_missed_moves_catches_up(engine):
             leader.kill()
             leader.start()
         absent.start()
-        wait_for("the member to have noticed", lambda: "applies nothing more until" in absent.log_text(), 60)
+        wait_for("the member to have noticed", lambda: "apply is paused until" in absent.log_text(), 60)
         cluster.wait_replicas_agree(101)
         # It can lead again: the other follower goes, and this one is needed for every write.
         other = next(node for node in cluster.group(101) if node not in (leader, absent))
@@ -93,7 +93,7 @@ def a_node_changes_its_engine(engine):
         node.directory, node.engine = old, engine
         node.start()
         require(node.process.wait(timeout=60) != 0, "a server started on a directory that was converted")
-        require(f"lives in {new}" in node.log_text(), node.log_text()[-300:])
+        require(f"was converted to {new}" in node.log_text(), node.log_text()[-300:])
         code, _, err = flotilla("snapshot", "convert", "--from", new, "--to", old, "--engine", engine)
         require(code == 1 and "not empty" in err, f"converted over a directory: {code} {err}")
         code, _, err = flotilla("snapshot", "convert", "--from", new, "--to", new + "-y", "--engine", "rockdb")

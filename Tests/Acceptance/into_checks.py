@@ -55,7 +55,7 @@ def a_backup_goes_into_a_live_cluster_under_a_prefix(engine):
         live.run("kv", "put", PREFIX + "key3", "changed")
         live.run("kv", "delete", PREFIX + "key4")
         code, out, err = live.cli(*into(archive, live, "--existing", "keep"), timeout=120)
-        require(code == 0 and b"499 of them were there" in out, f"exit {code}: {out}")
+        require(code == 0 and b"499 of them already existed" in out, f"exit {code}: {out}")
         require('holds keys under "monday/" already' in err, f"no note: {err}")
         require(live.get(PREFIX + "key3") == "changed" and live.get(PREFIX + "key4") == "value4", "keys differ")
         # In place, of a part.
@@ -116,9 +116,9 @@ def an_interrupted_restore_goes_on(engine):
         # What isn't the same restore doesn't go on from there.
         foreign.up()
         for arguments, sentence in (
-                (into(archive, foreign), "is into cluster"),
+                (into(archive, foreign), "targets cluster"),
                 (into(archive, live, prefix="mondya/"), 'is under the prefix "monday/"'),
-                (into(archive, live, "--only-prefix", "key1"), "is of all keys")):
+                (into(archive, live, "--only-prefix", "key1"), "covers all keys")):
             code, _, err = live.cli(*arguments)
             require(code == 1 and sentence in err and progress in err, f"exit {code}: {err}")
         require(foreign.contents() == {}, "the wrong cluster was written to")
@@ -128,11 +128,11 @@ def an_interrupted_restore_goes_on(engine):
         wait_for("more progress", lambda: acknowledged(progress) > before)
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=60)
-        require(process.returncode == 130 and b"repeat the command to go on" in err, f"{process.returncode}: {err}")
+        require(process.returncode == 130 and b"repeat the command to resume" in err, f"{process.returncode}: {err}")
         before = acknowledged(progress)
         require(before < 1000, "not in the middle")
         code, out, err = live.cli(*into(archive, live), timeout=120)
-        require(code == 0 and f"going on after {before} of 1000 keys" in err, f"exit {code}: {err}")
+        require(code == 0 and f"resuming after {before} of 1000 keys" in err, f"exit {code}: {err}")
         require(b"1000 keys" in out and live.contents() == expected, f"contents differ: {out}")
         require(not os.path.exists(progress), "the progress file is left")
 
@@ -151,7 +151,7 @@ def a_restore_waits_for_a_cluster_that_is_away(engine):
         start = time.monotonic()
         _, err = process.communicate(timeout=60)
         require(process.returncode == 69, f"exit {process.returncode}: {err}")
-        require(b"trying again, for 12 seconds at most" in err and b"repeat the command to go on" in err, f"{err}")
+        require(b"trying again, for 12 seconds at most" in err and b"repeat the command to resume" in err, f"{err}")
         require(time.monotonic() - start < 60, "it took long to give up")
         require(acknowledged(progress) < 600, "not in the middle")
         # It goes on while the groups come back.

@@ -154,7 +154,7 @@ def a_save_goes_on_where_the_connection_broke(engine):
                 require(code == 0, f"over a connection that breaks: exit {code}: {err}")
                 # A connection that was opened beside another may bring little, and not reach its limit.
                 require(proxy.cuts >= min(2, len(limits)), f"{proxy.cuts} cuts")
-                require("was taken up again" in err, f"it says nothing of it: {err}")
+                require("was resumed" in err, f"it says nothing of it: {err}")
             verify(cluster, broken)
             files = {os.path.relpath(path, whole): sum for path, sum in checksums(whole).items() if "/group-100/" in path}
             again = {os.path.relpath(path, broken): sum for path, sum in checksums(broken).items()
@@ -282,7 +282,7 @@ def a_later_backup_takes_what_has_not_changed_from_an_earlier_one(engine):
         # Of another cluster nothing is taken.
         other.up()
         code, _, err = live_backup(other, os.path.join(other.path, "no"), "--since", second)
-        require(code == 1 and "is of cluster" in err, f"another cluster's: exit {code}: {err}")
+        require(code == 1 and "belongs to cluster" in err, f"another cluster's: exit {code}: {err}")
         require(not os.path.exists(os.path.join(other.path, "no")), "something was left")
 
 
@@ -351,7 +351,7 @@ def a_backup_that_lost_its_hold_is_not_sealed(engine):
         finally:
             tool.send_signal(signal.SIGCONT)
         err = tool.communicate(timeout=60)[1].decode()
-        require(tool.returncode == 1 and "the hold on moves has ended" in err, f"exit {tool.returncode}: {err}")
+        require(tool.returncode == 1 and "the hold on moves has expired" in err, f"exit {tool.returncode}: {err}")
         require(not os.path.exists(out), "it was kept")
 
 
@@ -370,7 +370,7 @@ def a_backup_goes_on_when_a_leader_dies(engine):
         leader.kill()
         said, err = tool.communicate(timeout=120)
         require(tool.returncode == 0, f"backup: exit {tool.returncode}: {err.decode()}")
-        require(b"the copy of group 100 begins again" in err, f"it says nothing: {err.decode()}")
+        require(b"restarting the export of group 100" in err, f"it says nothing: {err.decode()}")
         require(f"node {leader.number})".encode() not in said.split(b"group 100")[1], f"taken from the dead: {said}")
         verify(cluster, out)
         contents = values(cluster, out)
@@ -393,7 +393,7 @@ def a_copy_that_does_not_fit_is_refused(engine):
                 cluster.run("kv", "put", f"key{number}", "-", stdin=value.encode())
             out = os.path.join(small, "saved")
             code, _, err = save(cluster, node.address, out)
-            require(code == 1 and "has room for" in err and not os.path.exists(out), f"no room here: exit {code}: {err}")
+            require(code == 1 and "has only" in err and not os.path.exists(out), f"no room here: exit {code}: {err}")
             # While it takes writes it may have no room for a copy.
             for number in range(4, 60):
                 cluster.run("kv", "put", f"key{number}", "-", stdin=value.encode())
@@ -435,7 +435,7 @@ def a_live_save_says_in_one_line_what_is_wrong(engine):
         fails(save + [fresh, "--endpoint", "127.0.0.1"], 64, "--endpoint takes HOST:PORT")
         fails(save + [fresh, "--endpoint", "no.such.host.invalid:1"], 69, "no node answers at no.such.host.invalid:1")
         fails(save + [full, "--endpoint", node.address], 1, "is not empty")
-        fails(save + [fresh, "--endpoint", node.address, "--group", "7"], 2, "is of group 100, not of group 7")
+        fails(save + [fresh, "--endpoint", node.address, "--group", "7"], 2, "belongs to group 100, not group 7")
         fails(save + [fresh, "--endpoint", node.address, "--rate", "fast"], 64, "--rate takes bytes per second")
         fails(save + [fresh], 64, "--endpoint")
         fails(backup + [fresh, "--controllers", f"127.0.0.1:{port}"], 69, "no controller answers")

@@ -89,7 +89,7 @@ def a_leader_whose_disk_alone_stalls_hands_over(engine):
             open(leader.directory + ".stall", "w").close()
             try:
                 print(f"a put took {put() * 1000:.0f} ms")
-                wait_for("its word", lambda: "its disk has finished no write" in leader.log_text())
+                wait_for("its word", lambda: "its disk has stalled" in leader.log_text())
             finally:
                 os.remove(leader.directory + ".stall")
         cluster.wait_replicas_agree(100)
@@ -187,7 +187,7 @@ def a_slow_leader_of_the_target_passes_its_office_on(engine):
         cluster.wait_replicas_agree(101)
         cluster.move(0, 101)
         wait_for("the shard", lambda: cluster.query()["shards"] == [101], 120)
-        require("is to lead" in slow.log_text(), "it has lost its office otherwise")
+        require("transferring leadership" in slow.log_text(), "it has lost its office otherwise")
         require(cluster.contents() == keys, "contents differ")
 
 

@@ -72,7 +72,7 @@ def pinned_shards_stay_and_weighed_groups_have_their_part(engine):
         require([len(owned(cluster.query(), gid)) for gid in (100, 101, 102)] == [3, 6, 3], f"{cluster.query()}")
 
         out = cluster.run("controller", "drain", "100").decode()
-        require(f"group 100 keeps what is pinned to it: shards {pinned}" in out, out)
+        require(f"group 100 keeps its pinned shards {pinned}" in out, out)
         cluster.wait_settled()
         config = cluster.query()
         require(owned(config, 100) == [pinned] and config["pinned"] == [pinned], f"{config}")
@@ -104,7 +104,7 @@ def a_plan_changes_nothing_and_history_tells_what_did(engine):
         text = cluster.run("controller", "plan", "--weight", "100=3", "101=1").decode()
         require("group 101 has 4 shards, and its part is 2" in text, text)
         for words, code, arguments in (
-                ("Say what is planned", 64, []), ("there is no group 7", 2, ["--leave", "7"]),
+                ("Give a change to plan", 64, []), ("there is no group 7", 2, ["--leave", "7"]),
                 ("holds data", 1, ["--leave", "100", "101"]), ("named twice", 64, ["--weight", "100=1", "100=2"])):
             found, _, err = cluster.cli("controller", "plan", *arguments)
             require(found == code and words in err, f"plan {arguments}: exit {found}: {err}")
@@ -168,7 +168,7 @@ def shards_are_spread_by_what_they_carry(engine):
 
         # By load: the same two are read all the time.
         code, _, err = cluster.cli("controller", "rebalance", "--by", "load", "--sample", "1")
-        require(code == 0 and "too few to go by" in err, f"exit {code}: {err}")
+        require(code == 0 and "too few to estimate" in err, f"exit {code}: {err}")
         with Readers(cluster, [key for shard in hot for key in keys[shard][:1]]):
             done = rebalance("--by", "load", "--sample", "2")
         require([(move["shard"] in hot, move["to"]) for move in done["moves"]] == [(True, 100)], f"{done}")

@@ -192,7 +192,7 @@ def one_survivor_goes_on_for_a_group_that_lost_its_quorum(engine):
         require(code == 1 and "--force-new-membership" in err, f"without the flag: exit {code}: {err}")
         for node in lost:
             require(f"node {node.number} at {node.address}" in text, f"the report doesn't name {node.address}: {text}")
-        require("What may be lost" in text, text)
+        require("Possible effects on data" in text, text)
         require(open(os.path.join(survivor.directory, "FLOTILLA")).read() == before, "looking has changed the identity")
         cluster.run("group", "recover", "--db", survivor.directory, "--force-new-membership")
 
@@ -215,7 +215,7 @@ def one_survivor_goes_on_for_a_group_that_lost_its_quorum(engine):
             with open(node.log, "w"):
                 pass
             node.start()
-            wait_for("the new node to wait", lambda: "takes no part until" in node.log_text())
+            wait_for("the new node to wait", lambda: "is not a member of the group" in node.log_text())
             leader = cluster.leader(100)
             cluster.run(
                 "group", "member", "add", str(node.number), node.address, "--node", leader.address, timeout=60)
@@ -251,7 +251,7 @@ def a_survivor_that_slept_through_a_move_does_not_serve_the_shard(engine):
         wait_for("the shard to be frozen", lambda: any(
             row["shardId"] == 0 and row["state"] == "BePulling"
             for node in cluster.status(source) for row in node["shards"]))
-        require("knows nothing of the move" in sleeper.log_text(), "the log doesn't say why")
+        require("has no record of the migration" in sleeper.log_text(), "the log doesn't say why")
         cluster.ready()
         require(set(cluster.contents().values()) == {"after"}, "an old value is served")
         stub = rpc.Kv(sleeper.address)

@@ -550,7 +550,7 @@ def moves_and_plan(browser):
     with Fixture(interval_ms=500) as fixture:
         cluster = fixture.cluster
         open_page(browser, fixture.url, "moves")
-        has(browser, "#panel", "No shard is on the move")
+        has(browser, "#panel", "No shard is migrating")
         cluster.start_move(3, 102)
         cluster.start_move(9, 101, None)
         has(browser, ".moves", "Shard 3: 100 → 102")

@@ -25,11 +25,11 @@ import Verbs
     @Test func everyOpenDoorIsNamedAndNoOther() throws {
         let doors = [
             try door("10.0.0.1:1"), try door("10.0.0.1:2", asksForPassword: true), try door("127.0.0.1:3"),
-            Door(try #require(Address("10.0.0.1:4")), to: "see how the node is"),
+            Door(try #require(Address("10.0.0.1:4")), to: "read the node's metrics"),
         ]
         #expect(
             Door.danger(of: doors)
-                == "without a password, others could read every key at 10.0.0.1:1, and see how the node is at 10.0.0.1:4"
+                == "without a password, others could read every key at 10.0.0.1:1, and read the node's metrics at 10.0.0.1:4"
         )
         #expect(Door.danger(of: []) == nil)
     }

@@ -80,7 +80,7 @@ import Testing
         cluster.observe()
         #expect(
             cluster.events(.condition).map(\.text)
-                == ["node 1 of group 100: its disk was wiped", "node 1 of group 100 takes part again"])
+                == ["node 1 of group 100: its disk was wiped", "node 1 of group 100 is active again"])
     }
 
     @Test func aNodeIsShortOfSpace() {

@@ -126,7 +126,7 @@ import Testing
         var observation = cluster.observation
         observation.nodes.removeAll { $0.address == "host100:1" }
         cluster.model.observe(observation)
-        #expect(try cluster.node(100, 1).error == "it was not asked")
+        #expect(try cluster.node(100, 1).error == "not polled")
     }
 
     @Test func numbersAsLargeAsTheyCome() throws {

@@ -39,7 +39,7 @@ import Testing
         var cluster = moving()
         end(&cluster, at: 100)
         #expect(cluster.model.moves().history.map(\.phase) == [.rejected])
-        #expect(cluster.events(.move).last?.text == "shard 0 doesn't go to group 101; it stays with group 100")
+        #expect(cluster.events(.move).last?.text == "shard 0 was not migrated to group 101; it stays with group 100")
         #expect(cluster.events(.move).last?.severity == .warning)
     }
 
@@ -88,9 +88,9 @@ import Testing
             }
             cluster.observe()
         }
-        let told = cluster.model.events(limit: 10).map(\.text).filter { $0.hasPrefix("shard 0 on its way") }
+        let told = cluster.model.events(limit: 10).map(\.text).filter { $0.hasPrefix("shard 0 migrating") }
         #expect(told.count == 3)
-        #expect(told.first == "shard 0 on its way to group 101: 8 of 10 MiB, 1024 KiB/s, about 2 s left")
+        #expect(told.first == "shard 0 migrating to group 101: 8 of 10 MiB, 1024 KiB/s, about 2 s left")
     }
 
     @Test func theBarIsThatOfTheMemberThatHasGotFarthest() throws {

@@ -142,14 +142,14 @@ private final class StandIn: KeyDestination {
             _ = await failure(of: request, StandIn(failures: [40: DestinationError(.refused, "no more")]))
             let error = await failure(of: request, StandIn(id: "c2"))
             #expect(error?.exitCode == 1)
-            #expect(error?.sentence.contains("is into cluster c1, and this is cluster c2") == true)
+            #expect(error?.sentence.contains("targets cluster c1, but this is cluster c2") == true)
             var other = request
             other.prefix = bytes("odl/")
             let cluster = StandIn()
             #expect(await failure(of: other, cluster)?.sentence.contains("is under the prefix \"old/\"") == true)
             other = request
             other.onlyPrefix = bytes("key1")
-            #expect(await failure(of: other, cluster)?.sentence.contains("is of all keys") == true)
+            #expect(await failure(of: other, cluster)?.sentence.contains("covers all keys") == true)
             other = request
             other.existing = .keep
             #expect(await failure(of: other, cluster)?.sentence.contains("has --existing overwrite") == true)
@@ -224,7 +224,7 @@ private final class StandIn: KeyDestination {
                     return time
                 }
             }
-            #expect(error?.exitCode == 69 && error?.sentence.contains("repeat the command to go on") == true)
+            #expect(error?.exitCode == 69 && error?.sentence.contains("repeat the command to resume") == true)
             let summary = try await run(request, StandIn())
             #expect(summary.wasResumed)
         }
@@ -235,7 +235,7 @@ private final class StandIn: KeyDestination {
             var request = request
             request.progressPath = "\(backup)/progress"
             let error = await failure(of: request, StandIn())
-            #expect(error?.exitCode == 1 && error?.sentence.contains("lies in the archive") == true)
+            #expect(error?.exitCode == 1 && error?.sentence.contains("is inside the archive") == true)
         }
     }
 

@@ -259,7 +259,7 @@ import Testing
             _ = try OfflineCopy.checkpoint(from: "\(root)/node", to: "\(root)/copy")
             _ = try OfflineCopy.convert(from: "\(root)/node", to: "\(root)/moved", engine: .sqlite)
             for (path, word) in [
-                ("copy", "is a copy"), ("node", "lives in \(root)/moved"), ("none", "not a node directory"),
+                ("copy", "is a copy"), ("node", "was converted to \(root)/moved"), ("none", "not a node directory"),
             ] {
                 let error = #expect(throws: EngineError.self) { _ = try ForcedRecovery("\(root)/\(path)") }
                 #expect(error?.description.contains(word) == true, "\(String(describing: error))")

@@ -146,7 +146,7 @@ public struct DamageDrill: Sendable {
         case .exited(2):
             report.damaged += 1
             if verified.output.contains("ended with SIG") { report.crashed += 1 }
-            if verified.output.contains("has not got on") { report.silent += 1 }
+            if verified.output.contains("made no progress") { report.silent += 1 }
         case .exited(0):
             if subject.isSealed { fail("verify called it good", verified) }
             if inspected.end == .exited(0), inspected.output == before {

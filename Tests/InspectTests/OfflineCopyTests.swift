@@ -24,7 +24,7 @@ import Testing
         try withNode(.rocksdb) { root, path in
             _ = try OfflineCopy.convert(from: path, to: "\(root)/new", engine: .lmdb)
             let error = #expect(throws: EngineError.self) { _ = try open(path, .rocksdb) }
-            #expect(error?.description.contains("lives in \(root)/new") == true, "\(String(describing: error))")
+            #expect(error?.description.contains("was converted to \(root)/new") == true, "\(String(describing: error))")
         }
     }
 

@@ -72,7 +72,7 @@ import Testing
             try write("\(root)/out/.unfinished/two")
             try write("\(root)/out/one")
             let error = #expect(throws: EngineError.self) { _ = try UnfinishedOutput("\(root)/out") }
-            #expect(error?.description.contains("was killed while it put it in place (one); remove it") == true)
+            #expect(error?.description.contains("partial output of a killed process (one); remove it") == true)
             #expect(try names("\(root)/out") == [".unfinished", ".unfinished/two", "one"])
         }
     }

@@ -164,7 +164,7 @@ import Testing
             for verb in ["verify", "inspect"] {
                 let outcome = try SnapshotProgram.run(verb, stores.snapshot, "--timeout", "0.5")
                 #expect(outcome.code == 2, "\(outcome)")
-                #expect((outcome.output + outcome.notes).contains("has not got on for 0.5 seconds"), "\(outcome)")
+                #expect((outcome.output + outcome.notes).contains("made no progress for 0.5 seconds"), "\(outcome)")
                 #expect((outcome.output + outcome.notes).contains("shard/0 of group 7"), "it says where")
             }
         }
@@ -195,14 +195,14 @@ import Testing
                     expected = "a row of no known kind"
                 case "session without end":
                     batch.deleteRange(shard0, from: [0x02], to: [0x03])
-                    expected = "3 session rows, and 0 rows of session ends"
+                    expected = "3 session rows do not match the 0 rows"
                 case "session count":
                     batch.deleteRange(shard0, from: [0x01], to: [0x03])
                     expected = "0 open sessions, and the shard's record counts 3"
                 case "staged hash":
                     let staged = try #require(rows.staged["shard/3/2"]?.family)
                     batch.put(staged, key: ShardRows.userKey(Array(NodeFixture.key(in: 3, "more").utf8)), value: [0])
-                    expected = "its content hash is not what its note says"
+                    expected = "its content hash differs from its staging record"
                 case "log gap":
                     batch.delete(layout.log, key: bigEndianBytes(rows.applied.position.index - 3))
                     expected = "is missing"
@@ -211,7 +211,7 @@ import Testing
                     expected = "applied is 87@2, and the log is"
                 case "family that is missing":
                     batch.put(layout.meta, key: [0x20] + Array("shard/2".utf8), value: bigEndianBytes(60))
-                    expected = "the tables name it, and it doesn't exist"
+                    expected = "it is referenced but doesn't exist"
                 case "family named twice":
                     batch.put(layout.meta, key: [0x20] + Array("shard/2".utf8), value: bigEndianBytes(shard0.rawValue))
                     expected = "it is named twice"

@@ -307,15 +307,15 @@ import Testing
             #expect(answer == .error("ERR a pattern has at most 1024 bytes"), "\(line)")
         }
         let names = String(repeating: " client", count: 513)
-        #expect(say(&said, "COMMAND INFO\(names)") == .error("ERR at most 512 commands are told of at once"))
+        #expect(say(&said, "COMMAND INFO\(names)") == .error("ERR at most 512 command names are allowed"))
         let keys = (0...1_024).map { " {t}\($0)" }.joined()
-        #expect(say(&said, "WATCH\(keys)") == .error("ERR too much is watched; nothing is any more"))
+        #expect(say(&said, "WATCH\(keys)") == .error("ERR WATCH limit exceeded; all keys were unwatched"))
     }
 
     @Test func whoKnowsOfNobodyDoesNotSayThatThereAreNoSlots() {
         let unknown = ClusterPicture.Group(nodes: [], slots: [0...16383], epoch: 0, isLed: false)
         let answer = ClusterPicture(groups: [unknown], ownID: "", epoch: 1).answer(to: .slots)
-        #expect(answer == .error("CLUSTERDOWN this node has heard of none that serves slots"))
+        #expect(answer == .error("CLUSTERDOWN no known node serves any slot"))
     }
 
     @Test func theClusterIsDescribedByItsMap() {

@@ -70,7 +70,8 @@ import Testing
         let bench = try moving()
         let refusal = try #require(try bench.refusal(.abort(shard: 1, isForced: false)))
         #expect(
-            refusal.kind == .precondition && refusal.description == "shard 1 is not on the move; `query` shows what is")
+            refusal.kind == .precondition
+                && refusal.description == "shard 1 is not migrating; `query` lists the migrations")
         #expect(try bench.refusal(.abort(shard: 1, isForced: true))?.kind == .precondition)
         #expect(try bench.refusal(.abort(shard: 4, isForced: false))?.kind == .invalid)
     }

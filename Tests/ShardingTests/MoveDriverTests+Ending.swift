@@ -234,7 +234,7 @@ extension MoveDriverTests {
         try bench.give(map)
         try bench.answer(.records([0: ShardRecord(state: .gone, epoch: 2)])) { $0 == .records }
         bench.pass(100)
-        #expect(bench.notes.count { $0.contains("nobody serves it") } == 1)
+        #expect(bench.notes.count { $0.contains("the shard is unavailable") } == 1)
         #expect(bench.count { if case .command = $0 { true } else { false } } == 0)
     }
 
@@ -244,7 +244,7 @@ extension MoveDriverTests {
         var bench = Bench(Self.leader())
         try bench.give(map)
         try bench.answer(.records([0: ShardRecord(state: .gone, epoch: 2)])) { $0 == .records }
-        #expect(bench.notes.count { $0.contains("begins here with nothing in it") } == 1)
+        #expect(bench.notes.count { $0.contains("starts empty") } == 1)
         #expect(bench.count(where: isCommand(.adopt(ShardEpoch(shard: 0, epoch: 3), shardCount: 8))) == 1)
     }
 

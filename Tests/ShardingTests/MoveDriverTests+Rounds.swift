@@ -338,7 +338,7 @@ extension MoveDriverTests {
             try bench.answer(.failed(.init("no", code: code)), where: isStage)
         }
         #expect(bench.count { $0 == .command(.reject(shard)) } == (code == .copyDiffers ? 1 : 0))
-        #expect(bench.notes.contains { $0.contains("the move is aborted") } == (code == .copyDiffers))
+        #expect(bench.notes.contains { $0.contains("the migration is aborted") } == (code == .copyDiffers))
     }
 
     @Test func aMemberThatComesWhileAnActivationIsAwaitedIsAsked() throws {
@@ -382,7 +382,8 @@ extension MoveDriverTests {
         }
         #expect(
             bench.notes.last
-                == "move of shard 0 from group 1 waits: too few members have applied the activation of shard 0")
+                == "migration of shard 0 from group 1 is waiting: too few members have applied the activation of shard 0"
+        )
         #expect(asked <= 2 * 21, "two members, every half second, for ten: \(asked)")
     }
 
@@ -390,7 +391,7 @@ extension MoveDriverTests {
         var bench = Bench(Self.leader())
         try bench.give(Self.map())
         for _ in 0..<100 where !bench.driver.running.isEmpty { bench.pass(bench.driver.wakeAt - bench.now) }
-        #expect(bench.notes.last == "move of shard 0 from group 1 waits: no answer in time")
+        #expect(bench.notes.last == "migration of shard 0 from group 1 is waiting: the request timed out")
         #expect(bench.now == 61_000)
     }
 }

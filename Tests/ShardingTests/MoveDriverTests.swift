@@ -118,7 +118,7 @@ import Testing
         var bench = Bench(Self.leader())
         try bench.give(Self.map(cluster: [9]))
         #expect(bench.driver.map == nil && bench.last?.map == nil)
-        #expect(bench.notes.contains { $0.contains("the controllers answer for cluster 09") })
+        #expect(bench.notes.contains { $0.contains("the controllers belong to cluster 09") })
         bench.pass(9_999)
         #expect(bench.count { $0 == .map(newerThan: nil) } == 0, "not again at once")
         bench.pass(1)
@@ -183,7 +183,7 @@ import Testing
         try bench.give(map)
         try bench.answer(.records([3: ShardRecord(state: .serving, epoch: 2)])) { $0 == .records }
         #expect(bench.count { $0 == .command(.freeze(ShardEpoch(shard: 3, epoch: 4), to: 1)) } == 1)
-        #expect(bench.notes.contains { $0.contains("it was recovered by force; the shard is frozen here") })
+        #expect(bench.notes.contains { $0.contains("recovered by force; the shard is frozen here") })
     }
 
     @Test func aChangeOfMembersIsReportedOnce() throws {
@@ -248,9 +248,9 @@ import Testing
         #expect(bench.driver.running.isEmpty)
         #expect(
             bench.notes == [
-                "bringing shard 0 from group 1",
-                "shard 0 is copied, and is to be frozen in group 1 with 0 bytes to follow",
-                "shard 0 is here: \(hashes.user); ms: copied 0, freezing 0, frozen 0, staged 0, activated 0, told 0, "
+                "migrating shard 0 from group 1",
+                "shard 0 is copied; freezing it in group 1 with 0 bytes to follow",
+                "shard 0 is activated: \(hashes.user); ms: copied 0, freezing 0, frozen 0, staged 0, activated 0, told 0, "
                     + "applied 0, collected 0",
             ])
     }

@@ -47,7 +47,7 @@ import Testing
         #expect(try world.run(for: 60_000) { try settled(world) }, "\(world.notes.suffix(20))")
         try expectWhole(world, 1)
         #expect(world.activations > 0)
-        #expect(!world.notes.contains { $0.contains("waits") }, "\(world.notes)")
+        #expect(!world.notes.contains { $0.contains("is waiting") }, "\(world.notes)")
     }
 
     @Test(arguments: [UInt64](1...40))

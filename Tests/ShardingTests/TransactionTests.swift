@@ -354,7 +354,7 @@ import Testing
             Issue.record("64 MiB were written for eight bytes")
             return
         }
-        #expect(why.contains("take fewer steps"))
+        #expect(why.contains("split it"))
         #expect(try bench.get("{x}0") == nil)
     }
 

@@ -14,14 +14,14 @@ async function request(path, options, timeoutMs) {
     response = await fetch(path, { cache: "no-store", signal: AbortSignal.timeout(timeoutMs), ...options });
   } catch (error) {
     const late = error.name === "TimeoutError";
-    throw new ApiError("unreachable", late ? `the dashboard gave no answer within ${timeoutMs / 1000} s`
+    throw new ApiError("unreachable", late ? `the dashboard did not respond within ${timeoutMs / 1000} s`
       : "the dashboard can't be reached", 0);
   }
   let body = null;
   try {
     body = await response.json();
   } catch {
-    throw new ApiError("garbage", `the dashboard's answer (status ${response.status}) isn't JSON`, response.status);
+    throw new ApiError("garbage", `the dashboard's response (status ${response.status}) isn't JSON`, response.status);
   }
   if (!response.ok) {
     const error = body && typeof body === "object" && body.error ? body.error : {};

@@ -13,7 +13,7 @@ export function banners(feed, drawError) {
   const { data } = feed;
   const shown = [];
   if (feed.lostSince !== null) {
-    const last = data ? ` What you see is from ${clock(data.status.collectedAt)}.` : "";
+    const last = data ? ` Showing data from ${clock(data.status.collectedAt)}.` : "";
     shown.push({ id: "lost", severity: "error", retry: true, since: feed.lostSince - (Date.now() - feed.now()),
       text: `Connection lost since ${clock(feed.lostSince)}: ${feed.error}.${last}` });
   } else if (feed.isStale()) {
@@ -37,7 +37,7 @@ export function banners(feed, drawError) {
     const more = missing.length > namedNodes ? `; and ${missing.length - namedNodes} more` : "";
     const earliest = missing.map((node) => node.since).filter(Boolean).sort()[0] ?? null;
     shown.push({ id: "missing", severity: "warning", since: earliest, link: address("topology", { health: "ill" }),
-      text: `${plural(missing.length, "node")} missing: ${names.join("; ")}${more}. Their last answers are shown.` });
+      text: `${plural(missing.length, "node")} missing: ${names.join("; ")}${more}. Showing their last known state.` });
   }
   return shown;
 }

@@ -41,11 +41,11 @@ export function confirmMove(shard, to, present) {
     if (!now || now.groupId !== shard.groupId || now.epoch !== shard.epoch) {
       attr(answer, "class", "answer error");
       text(answer, now ? `✕ The shard has changed: ${now.groupId ? groupName(now.groupId) : "no group"} has it now. Close this and choose again.`
-        : "✕ The data is old, so where the shard is now isn't known. Wait for new data.");
+        : "✕ The data is old, so the shard's owner is unknown. Wait for new data.");
       return;
     }
     go.disabled = true;
-    text(answer, "Asking the controller… It may begin also if this is closed.");
+    text(answer, "Sending the request… Closing this dialog does not cancel it.");
     attr(answer, "class", "answer");
     text(cancel, "Close");
     try {
@@ -64,7 +64,7 @@ export function confirmMove(shard, to, present) {
   const node = dialog(`Move shard ${shard.shardId}?`,
     facts([["Shard", String(shard.shardId)], ["From", shard.groupId ? groupName(shard.groupId) : "no group"], ["To", groupName(to)],
       ["Holds", `${count(shard.keys)} keys, ${bytes(shard.bytes)}`]]),
-    el("p", { class: "muted", text: "It is served while it is copied. At the end its clients wait for a moment." }),
+    el("p", { class: "muted", text: "The shard stays available during the copy. Requests pause briefly at cutover." }),
     answer, el("div", { class: "actions" }, cancel, go));
   cancel.focus();
 }
@@ -72,7 +72,7 @@ export function confirmMove(shard, to, present) {
 const verdicts = {
   agree: "✓ The replicas agree.",
   differ: "✕ The replicas differ at one index: one of them is damaged.",
-  changing: "● Writes came in between. Ask again.",
+  changing: "● The shard changed during the check. Check again.",
   unreachable: "▲ Too few replicas answered.",
 };
 

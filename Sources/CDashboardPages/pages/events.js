@@ -31,7 +31,7 @@ export class Events {
       { id: "group", label: "Group", numeric: true, wideOnly: true, text: (event) => (event.groupId === null ? "" : event.groupId === 0 ? "controller" : event.groupId) },
       { id: "node", label: "Node", numeric: true, wideOnly: true, text: (event) => event.nodeId ?? "" },
       { id: "shard", label: "Shard", numeric: true, wideOnly: true, text: (event) => event.shardId ?? "" },
-      { id: "text", label: "What happened", header: true, text: (event) => event.text },
+      { id: "text", label: "Event", header: true, text: (event) => event.text },
     ], onView: ({ page }) => change({ page: page === 0 ? null : page + 1 }) });
     this.element = el("div", {}, el("h2", { text: "Events" }),
       el("div", { class: "filters", role: "search" }, field("Find", this.search), field("Severity", this.severity), field("Kind", this.kind),
@@ -64,7 +64,7 @@ export class Events {
     this.matching = every.filter((event) => severities.indexOf(event.severity) >= least && (!params.kind || event.kind === params.kind)
       && words.every((word) => `${event.text} ${event.kind}`.toLowerCase().includes(word)));
     text(this.summary, `${plural(this.matching.length, "event")}${this.matching.length < every.length ? ` of ${exact(every.length)}` : ""}`
-      + `${this.error ? `; older ones are missing: ${this.error}` : ""}. They are what this dashboard has seen since it started.`);
+      + `${this.error ? `; older ones are missing: ${this.error}` : ""}. Events are recorded from the time the dashboard started.`);
     this.table.view({ sort: null, descending: false, page: Number(params.page ?? 1) - 1 });
     this.table.update(this.matching);
   }

@@ -116,7 +116,7 @@ export class Feed {
     this.#asking = true;
     try {
       const body = await get("/api/dashboard");
-      if (!this.#take(body)) throw new Error("the dashboard's answer isn't a Dashboard");
+      if (!this.#take(body)) throw new Error("the dashboard's response is malformed");
       this.#pauseMs = firstPauseMs;
       if (!this.#source) {
         this.way = "polling";

@@ -113,7 +113,7 @@ export class GroupDetail {
         const far = trip === null || !median ? 0 : trip / median;
         text(cell, trip === null ? "–" : `${far > 2 ? "▲ " : ""}${trip.toFixed(trip < 10 ? 2 : 1)}`);
         attr(cell, "class", `number ${far > 4 ? "far" : far > 2 ? "farther" : far > 1.3 ? "near" : ""}`.trim());
-        attr(cell, "title", !peer ? "never talked" : peer.heardAgoMs === null ? "not heard from" : `heard ${duration(peer.heardAgoMs)} before the last answer`);
+        attr(cell, "title", !peer ? "never contacted" : peer.heardAgoMs === null ? "no recent contact" : `last contact ${duration(peer.heardAgoMs)} before the latest status`);
       });
     });
   }

@@ -79,7 +79,7 @@ export class Samples {
   // What was asked for replaces what is here, except newer samples.
   #merge(body) {
     if (!Array.isArray(body?.times) || typeof body.series !== "object" || body.series === null) {
-      throw new Error("the dashboard's history isn't one");
+      throw new Error("the dashboard's history is malformed");
     }
     const { times, series } = this;
     this.times = body.times.slice();

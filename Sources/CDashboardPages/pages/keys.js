@@ -96,7 +96,7 @@ export class Keys {
     show(this.value, Boolean(answer?.found));
     if (!answer) return;
     const where = `shard ${answer.shardId}, group ${answer.groupId}`;
-    const ends = Number.isFinite(answer.remainingMs) ? `; ends in ${ms(answer.remainingMs)}` : "";
+    const ends = Number.isFinite(answer.remainingMs) ? `; expires in ${ms(answer.remainingMs)}` : "";
     const version = answer.version > 0 ? `; version ${answer.version}` : "";
     const name = this.key.value ? "" : `${asText(bytesOf(answer, "key") ?? new Uint8Array()).slice(0, 80)}: `;
     text(this.found, answer.found
@@ -171,7 +171,7 @@ export class Keys {
     if (short) {
       valueCell.append(button("Whole", () => {
         const node = dialog(`Value of ${asText(key).slice(0, 80)}`, el("pre", { class: "value", tabindex: "0", text: this.#written(value) }),
-          el("p", { class: "muted", text: pair.truncated ? `Cut; the whole has ${exact(pair.bytes)} bytes.` : "" }),
+          el("p", { class: "muted", text: pair.truncated ? `Truncated; the full value has ${exact(pair.bytes)} bytes.` : "" }),
           el("div", { class: "actions" }, button("Close", () => node.close(), { class: "primary" })));
       }, { class: "small", "aria-label": `Whole value of ${asText(key).slice(0, 80)}` }));
     }

@@ -17,8 +17,8 @@ export class Moves {
     this.waiting = el("ul", { class: "remarks" });
     this.waitingTitle = el("h3", { text: "Waiting" });
     this.plan = new PlanForm();
-    this.history = new Table({ caption: "Moves that ended", pageSize: 50, key: (move) => `${move.shardId} ${move.epoch} ${move.startedAt}`,
-      empty: "This dashboard has seen no move end since it started.", columns: [
+    this.history = new Table({ caption: "Finished migrations", pageSize: 50, key: (move) => `${move.shardId} ${move.epoch} ${move.startedAt}`,
+      empty: "No migration has finished since the dashboard started.", columns: [
         { id: "shard", label: "Shard", header: true, numeric: true, value: (move) => move.shardId, text: (move) => move.shardId },
         { id: "from", label: "From", numeric: true, value: (move) => move.from, text: (move) => move.from || "none" },
         { id: "to", label: "To", numeric: true, value: (move) => move.to, text: (move) => move.to || "none" },
@@ -27,7 +27,7 @@ export class Moves {
         { id: "epoch", label: "Epoch", numeric: true, value: (move) => move.epoch, text: (move) => exact(move.epoch) },
         { id: "bytes", label: "Bytes", numeric: true, value: (move) => move.totalBytes, text: (move) => bytes(move.totalBytes), title: (move) => exact(move.totalBytes, " bytes") },
         { id: "outage", label: "Outage", numeric: true, value: (move) => move.outageMs, text: (move) => (typeof move.outageMs === "number" ? `${exact(move.outageMs)} ms` : "–"),
-          title: () => "for how long nobody served the shard" },
+          title: () => "how long the shard was unavailable" },
         { id: "took", label: "Took", numeric: true, value: (move) => instant(move.endedAt) - instant(move.startedAt),
           text: (move) => (move.startedAt && move.endedAt ? duration(instant(move.endedAt) - instant(move.startedAt)) : "–") },
         { id: "ended", label: "Ended", value: (move) => instant(move.endedAt), fill: (cell, move) => {
@@ -36,7 +36,7 @@ export class Moves {
         } },
       ] });
     this.element = el("div", {}, el("h2", { text: "Moves" }), this.hold,
-      el("section", { "aria-labelledby": "live-title" }, el("h3", { id: "live-title", text: "Under way" }), this.live, this.liveMore),
+      el("section", { "aria-labelledby": "live-title" }, el("h3", { id: "live-title", text: "In progress" }), this.live, this.liveMore),
       el("section", {}, this.waitingTitle, this.waiting),
       this.plan.element,
       el("section", { "aria-labelledby": "ended-title" }, el("h3", { id: "ended-title", text: "Ended" }), this.history.element));
@@ -51,7 +51,7 @@ export class Moves {
     }
     keyed(this.live, live.slice(0, liveShown), (move) => `${move.shardId} ${move.epoch}`, createMove, (node, move) => this.#drawMove(node, move));
     show(this.liveMore, live.length === 0 || live.length > liveShown);
-    text(this.liveMore, live.length === 0 ? "No shard is on the move." : `and ${plural(live.length - liveShown, "more move")}`);
+    text(this.liveMore, live.length === 0 ? "No shard is migrating." : `and ${plural(live.length - liveShown, "more move")}`);
     const targets = new Map();
     for (const { shardId, to } of waiting) targets.set(to, [...(targets.get(to) ?? []), shardId]);
     show(this.waitingTitle, targets.size > 0);
@@ -74,7 +74,7 @@ export class Moves {
     const behind = move.step === "Following" ? `; ${bytes(move.behindBytes)} have changed since` : "";
     text(figures, move.phase === "collecting" ? "collecting: the target serves, the source still has its copy"
       : measured ? `${move.phase}: ${bytes(move.copiedBytes)} of ${bytes(move.totalBytes)}, ${(share * 100).toFixed(0)} %${speed}${behind}`
-        : `${move.phase}: how much is copied isn't known`);
+        : `${move.phase}: progress unknown`);
     attr(figures, "title", `epoch ${move.epoch}; ${exact(move.copiedBytes)} of ${exact(move.totalBytes)} bytes`);
     setAgo(begun.lastChild, move.startedAt);
   }

@@ -119,7 +119,7 @@ export class Overview {
         more: used === null ? "" : `${bytes(metrics.storageFree)} free, ${(used * 100).toFixed(0)} % full` },
       { name: "Keys", value: count(metrics.totalKeys), exact: exact(metrics.totalKeys) },
       { name: "Shards", value: count(metrics.totalShards), more: moves.live.length > 0 ? `${moves.live.length} moving` : "none moving", link: address("shards") },
-      { name: "Average load", value: exact(Math.round(metrics.averageLoad * 10) / 10), exact: exact(metrics.averageLoad), more: "shards of each group" },
+      { name: "Average load", value: exact(Math.round(metrics.averageLoad * 10) / 10), exact: exact(metrics.averageLoad), more: "shards per group" },
       { name: "Operations", value: rate(metrics.operationsPerSecond), exact: exact(metrics.operationsPerSecond, " per second") },
     ];
     keyed(this.tiles, tiles, (tile) => tile.name, (tile) => el("div", { class: "tile" }, el("dt", {},

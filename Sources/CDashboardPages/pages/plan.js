@@ -17,7 +17,7 @@ export class PlanForm {
     this.leaveField = field("Group", this.leaving);
     this.answer = el("p", { class: "answer", role: "status" });
     this.pairs = el("ul", { class: "remarks" });
-    this.table = new Table({ caption: "Shards of each group", key: (row) => row.groupId, pageSize: 25, columns: [
+    this.table = new Table({ caption: "Shards per group", key: (row) => row.groupId, pageSize: 25, columns: [
       { id: "group", label: "Group", header: true, numeric: true, value: (row) => row.groupId, text: (row) => row.groupId },
       { id: "before", label: "Before", numeric: true, value: (row) => row.before, text: (row) => row.before },
       { id: "after", label: "After", numeric: true, value: (row) => row.after, text: (row) => row.after },

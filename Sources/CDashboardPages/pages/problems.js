@@ -52,7 +52,7 @@ export function problems(data) {
   }
   const unserved = metrics.unservedShards ?? [];
   if (unserved.length > 0) {
-    add("unserved", "error", `Nobody serves ${unserved.length === 1 ? "shard" : "shards"} ${runs(unserved).slice(0, 200)}: a move may wait for its target`,
+    add("unserved", "error", `No group serves ${unserved.length === 1 ? "shard" : "shards"} ${runs(unserved).slice(0, 200)}: a move may wait for its target`,
       address("shards", unserved.length === 1 ? { q: String(unserved[0]) } : { state: "BePulling" }));
   }
   const unowned = data.shards.filter((shard) => shard.state === "Unowned").length;

@@ -64,10 +64,12 @@ public final class SaveLive {
         let progress = pull.progress
         if progress.familiesReused > 0 {
             note(
-                "reused \(progress.familiesReused) of \(progress.families) families, \(humanBytes(progress.bytesReused)); "
-                    + "\(humanBytes(progress.bytesPulled)) came over the line")
+                """
+                reused \(progress.familiesReused) of \(progress.families) families, \
+                \(humanBytes(progress.bytesReused)); \(humanBytes(progress.bytesPulled)) transferred
+                """)
         }
-        if progress.resumed > 0 { note("the connection broke \(Self.times(progress.resumed)) and was taken up again") }
+        if progress.resumed > 0 { note("the connection broke \(Self.times(progress.resumed)) and was resumed") }
     }
 
     /// Removes what was written.

@@ -41,8 +41,10 @@ public enum SaveStopped {
         for group in manifest.groups {
             guard let count = group.notApplied else { continue }
             note(
-                "flotilla: \(group.title)'s node had \(count) commands in its log that it had not applied, and they are not in "
-                    + "\(out); if they matter, start the node, stop it with SIGTERM, and repeat this")
+                """
+                flotilla: \(group.title)'s node had \(count) commands in its log that it had not applied, and \
+                they are not in \(out); to include them, start the node, stop it with SIGTERM, and retry
+                """)
         }
     }
 }

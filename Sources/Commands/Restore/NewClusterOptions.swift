@@ -8,7 +8,7 @@ internal import Sharding
 /// `flotilla snapshot restore --out`: a backup becomes the directories of a new cluster.
 package struct NewClusterOptions: ParsableArguments {
     @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out: String?
-    @Option(help: "rocksdb (the default), lmdb or sqlite; several in a list are taken in turn by each group's nodes.")
+    @Option(help: "rocksdb (default), lmdb or sqlite. A list is assigned round-robin to each group's nodes.")
     var engine: String?
     @Option(help: "Addresses of the new controller nodes, HOST:PORT,…") var controllers: String?
     @Option(help: "Addresses of a group's new nodes, GID=HOST:PORT,…; once for each group of the backup.")

@@ -9,14 +9,14 @@ internal import RaftLog
 public struct RecoverCommand: ParsableCommand {
     public static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Go on with one node of a group (or of the controller) whose quorum is lost for good.",
+        abstract: "Recover a group or the controller from one node after a permanent loss of quorum.",
         discussion: """
-            Without --force-new-membership it changes nothing and shows what the stopped node holds and what may be lost.
+            Without --force-new-membership, reports the stopped node's state and the possible data loss, and \
+            changes nothing.
 
-            With it the node becomes the only member: what its log holds is committed, what only the lost nodes had is \
-            gone. Start it as before, and add new nodes with `flotilla group member add`. The directories of the other \
-            nodes must be removed before any of them is started again: with them the old group could elect a leader of \
-            its own.
+            With the flag, the node becomes the only member and commits its whole log. Writes that it never \
+            received are lost. Start it as before, then add nodes with `flotilla group member add`. Delete the \
+            other nodes' directories before restarting them, or they could elect a second leader.
             """)
 
     @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var db: String
@@ -35,7 +35,7 @@ public struct RecoverCommand: ParsableCommand {
             try StandardOutput.writeLine(RecoveryText.report(recovery).joined(separator: "\n"))
         }
         guard forceNewMembership else {
-            note("flotilla: nothing was changed; to go on with this node alone, repeat with --force-new-membership")
+            note("flotilla: nothing was changed; to make this node the only member, repeat with --force-new-membership")
             throw Exit.failed
         }
         let done = try reportEngine { () throws(EngineError) in
@@ -65,7 +65,7 @@ enum RecoveryText {
         for (number, shards) in recovery.shards.enumerated() {
             lines.append("  \(number == 0 ? "shards      " : "            ") \(shards)")
         }
-        lines.append("  thrown out   \(group.lost.map(describe).joined(separator: "; "))")
+        lines.append("  removed      \(group.lost.map(describe).joined(separator: "; "))")
         for note in recovery.notes {
             lines.append("  recovered    before, at index \(note.index), \(describe(time: note.time))")
         }
@@ -76,34 +76,41 @@ enum RecoveryText {
         let group = recovery.group
         let nodes = group.lost.map { "\($0.id)" }.joined(separator: ", ")
         var lines = [
-            "What may be lost, or come back:",
-            "  - What nodes \(nodes) acknowledged among themselves and this node never received is gone. Nobody can say "
-                + "how much that is.",
+            "Possible effects on data:",
+            """
+              - Writes that nodes \(nodes) acknowledged and this node never received are lost. Their number is \
+            unknown.
+            """,
         ]
         if group.unapplied.isEmpty {
-            lines.append("  - The log holds nothing beyond what is known to be committed.")
+            lines.append("  - All entries in the log are known to be committed.")
         } else {
             let commands = group.unapplied.count { $0.kind == .command }
             lines.append(
-                "  - \(group.unapplied.count) entries, \(commands) of them commands, from "
-                    + "\(group.unapplied[0].index) on, are in the log and not known to be committed. They take effect, "
-                    + "though their callers may have heard that the outcome is unknown.")
+                """
+                  - \(group.unapplied.count) entries, \(commands) of them commands, from \
+                \(group.unapplied[0].index) on, are in the log and not known to be committed. They will be \
+                applied, although their clients may have seen an unknown outcome.
+                """)
         }
         for name in recovery.missing {
             lines.append(
-                "  - The log serves \(name) (shard/NUMBER/EPOCH), and its data is not here. The shard is not served; if "
-                    + "another node is left that has it, recover that one.")
+                """
+                  - The log activates \(name) (shard/NUMBER/EPOCH), but its data is not here. The shard will not \
+                be served; if another surviving node has it, recover that node.
+                """)
         }
         if recovery.identity.role == "group" {
             lines.append(
-                "  - A step of a move that only the lost nodes knew of is forgotten. Compare the shards above with "
-                    + "`flotilla controller query` before clients write.")
+                """
+                  - Migration steps recorded only on the lost nodes are lost. Compare the shards above with \
+                `flotilla controller query` before clients write.
+                """)
         } else {
             lines.append("  - Config numbers above this node's may have been seen by groups and clients already.")
         }
         lines.append(
-            "If another node of the group is left, recover the one whose log ends last (by term, then index), and only "
-                + "one.")
+            "If several nodes survive, recover only the one with the most recent log (by term, then index).")
         return lines
     }
 
@@ -118,8 +125,10 @@ enum RecoveryText {
                 + "incarnation is \(note.life).",
             "Remove the directories of \(others.map(describe).joined(separator: "; ")) before any of them is started "
                 + "again: with them the old group could elect a leader of its own and take writes.",
-            "Start this node with the options that it had. Then add nodes with new directories, one at a time: flotilla "
-                + "group member add ID HOST:PORT --node \(member?.address ?? "HOST:PORT")",
+            """
+            Start this node with its previous options. Then add nodes with empty directories, one at a time: \
+            flotilla group member add ID HOST:PORT --node \(member?.address ?? "HOST:PORT")
+            """,
         ]
     }
 
@@ -132,7 +141,7 @@ enum RecoveryText {
         case .add(let id, let address, _): "add node \(id) at \(address)"
         case .remove(let id): "remove node \(id)"
         case .replace(let id, let address, _): "replace node \(id) at \(address)"
-        case .promote(let id, _): "give node \(id) a vote"
+        case .promote(let id, _): "promote node \(id) to voter"
         }
     }
 

@@ -3,17 +3,17 @@ internal import CommandSupport
 
 /// `flotilla snapshot restore`, in both its forms.
 package struct RestoreOptions: ParsableArguments {
-    package static let abstract = "Make a new cluster from a backup, or put its keys into a live one."
+    package static let abstract = "Restore a backup as a new cluster, or load its keys into a running cluster."
     package static let discussion = """
-        With --out: the data directories of a new cluster. One directory for each address: DIR/controller-0, \
-        DIR/group-100-0, …, all of them or none. Bring each to its machine and start it with the command that is \
-        printed. As many nodes as there are addresses, on any engines, whatever the backed-up cluster had. The new \
-        cluster has an identity of its own. Keys, sessions and the history of the shard map are the backup's: a write \
-        that its client repeats in its session still executes once.
+        --out creates one data directory per address (DIR/controller-0, DIR/group-100-0, …). Copy each to its \
+        host and run the printed command. Replica counts and engines may differ from the original. The new \
+        cluster gets a new ID and keeps the backup's keys, sessions and shard map history.
 
-        With --into: every key of the backup, or of a snapshot of one group, is put into a live cluster with --prefix \
-        before it. Keys alone: no sessions. No key is deleted. Everything is verified once before the first key is \
-        written; an interrupted restore goes on when the command is repeated.
+        --into verifies a backup or snapshot, then writes its keys to a running cluster. It deletes no keys. \
+        Repeat an interrupted command to resume.
+
+        Example:
+          flotilla snapshot restore --from monday --into localhost:50051 --prefix old/
         """
 
     @Option(help: "The backup; with --into also a snapshot of one group.", transform: ArgumentText.plain) var from:

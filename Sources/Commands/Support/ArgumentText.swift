@@ -69,7 +69,7 @@ package enum ArgumentText {
     /// For paths and names, which are text: `@Option(transform: ArgumentText.plain)`.
     @Sendable package static func plain(_ argument: String) throws -> String {
         guard let text = String(validating: bytes(of: argument), as: UTF8.self) else {
-            throw ValidationError("it is not UTF-8, and of all arguments only keys and values may be other bytes")
+            throw ValidationError("it is not UTF-8; only keys and values may contain arbitrary bytes")
         }
         return text
     }

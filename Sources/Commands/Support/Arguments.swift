@@ -39,8 +39,10 @@ package func requireAddress(_ text: String, _ option: String) throws(ValidationE
     guard Address(toCall: text) == nil else { return }
     if let address = Address(text), address.isNobodys {
         throw ValidationError(
-            "\(option) takes the HOST:PORT at which others call a node, and \(address.host) is no single machine's; "
-                + "where a node listens is said with --listen.")
+            """
+            \(option) takes the HOST:PORT that peers connect to, and \(address.host) does not identify a single \
+            host; set the bind address with --listen.
+            """)
     }
     throw ValidationError("\(option) takes HOST:PORT, not \"\(text)\".")
 }

@@ -76,7 +76,7 @@ package struct OutputFailure: Error, Equatable, CustomStringConvertible {
     var isDone = false
 
     package var description: String {
-        let end = isDone ? "what was asked for is done, and only its answer is lost" : "the output is not complete"
+        let end = isDone ? "the operation succeeded, but its output is lost" : "the output is not complete"
         return "can't write to standard output: \(reason); \(end)"
     }
 }

@@ -46,13 +46,13 @@ extension EventLog {
             add(.nodeFound, .info, group: after.gid, node: after.id, "\(name) answers")
         }
         if after.hasRestarted {
-            add(.nodeRestarted, .warning, group: after.gid, node: after.id, "\(name) was started anew")
+            add(.nodeRestarted, .warning, group: after.gid, node: after.id, "\(name) restarted")
         }
         if report.obstacle != before?.report?.obstacle {
             if let obstacle = report.obstacle {
                 add(.condition, .warning, group: after.gid, node: after.id, "\(name): \(obstacle.sentence)")
             } else {
-                add(.condition, .info, group: after.gid, node: after.id, "\(name) takes part again")
+                add(.condition, .info, group: after.gid, node: after.id, "\(name) is active again")
             }
         }
         if report.isShortOfSpace != before?.report?.isShortOfSpace ?? false {
@@ -84,7 +84,10 @@ extension EventLog {
         if before.map.clusterID != after.map.clusterID {
             add(
                 .config, .warning,
-                "the controller answers for another cluster, \(after.map.clusterID.hexadecimal); it was \(before.map.clusterID.hexadecimal)"
+                """
+                the controller reports another cluster, \(after.map.clusterID.hexadecimal); it was \
+                \(before.map.clusterID.hexadecimal)
+                """
             )
             return
         }

@@ -185,7 +185,7 @@ struct MoveLog: Sendable, Equatable {
             live[key]?.behind = arrival.behindBytes
             guard arrival.sinceMs >= Self.longMin, let news = live[key]?.news(of: arrival) else { continue }
             events.add(
-                .move, .info, group: gid, shard: key.shard, "shard \(key.shard) on its way to group \(gid): \(news)")
+                .move, .info, group: gid, shard: key.shard, "shard \(key.shard) migrating to group \(gid): \(news)")
         }
         for move in arrived {
             // Most are over when they are heard of.
@@ -218,8 +218,8 @@ struct MoveLog: Sendable, Equatable {
         case .moving: "start to move"
         case .collecting: "are served by their targets"
         case .done: "have moved"
-        case .rejected: "stay where they were: their moves have ended"
-        case .aborting: "are to stay where they are"
+        case .rejected: "stay at their sources: the migrations were aborted"
+        case .aborting: "are aborting their migrations"
         }
     }
 
@@ -229,7 +229,7 @@ struct MoveLog: Sendable, Equatable {
         case .moving: "\(shard) starts to move from group \(move.from) to group \(move.to)"
         case .collecting: "group \(move.to) serves \(shard); group \(move.from) still has its copy"
         case .done: "\(shard) has moved from group \(move.from) to group \(move.to)"
-        case .rejected: "\(shard) doesn't go to group \(move.to); it stays with group \(move.from)"
+        case .rejected: "\(shard) was not migrated to group \(move.to); it stays with group \(move.from)"
         case .aborting: "the move of \(shard) to group \(move.to) is being aborted"
         }
     }

@@ -9,32 +9,33 @@ internal import Glibc
 public struct EnginesCommand: ParsableCommand {
     public static let configuration = CommandConfiguration(
         commandName: "engines",
-        abstract: "Measure the storage engines beside each other, and with --raw beside their C libraries.",
+        abstract: "Compare the storage engines; with --raw, also their C libraries.",
         discussion: """
-            Each cell (workload, value size, batch, durability) runs in short rounds in which the engines take turns, \
-            so that noise hits all alike. Every engine has a process of its own: memory, CPU time and written bytes \
-            are its alone, background threads included. Written bytes are counted when a page of the page cache is \
-            first made dirty. A buffered round ends with a sync, which counts.
+            Engines run in interleaved rounds so that noise affects them equally. Each runs in its own process; \
+            memory, CPU time and bytes written include its background threads. Bytes written count dirtied \
+            page-cache pages. A buffered round includes a final sync.
 
-            Workloads: \(Workload.allCases.map(\.rawValue).joined(separator: ", ")). All but memory and portable run \
-            unless --work chooses.
+            Workloads: \(Workload.allCases.map(\.rawValue).joined(separator: ", ")).
+
+            Example:
+              flotilla bench engines --work get,scan --html report.html
             """)
 
     @Option(help: "Engines: rocksdb, lmdb, sqlite, memory.") var engines = "rocksdb,lmdb,sqlite"
     @Option(help: "Workloads (default: all but memory and portable).") var work: String?
-    @Option(help: "Bytes of a value, 16 to 65536; several with a list.") var valueSizes = "256"
-    @Option(help: "Keys in a batch of writes, 1 to 65536; several with a list.") var batch = "1,32,256"
-    @Option(help: "Seconds of a round.") var seconds = 0.5
-    @Option(help: "Rounds of a cell.") var rounds = 5
-    @Option(help: "Keys that are loaded; fewer where they would take more than 512 MiB.") var keys = 100_000
+    @Option(help: "Value sizes in bytes, 16 to 65536, comma-separated.") var valueSizes = "256"
+    @Option(help: "Keys per write batch, 1 to 65536, comma-separated.") var batch = "1,32,256"
+    @Option(help: "Seconds per round.") var seconds = 0.5
+    @Option(help: "Rounds per measurement.") var rounds = 5
+    @Option(help: "Number of keys to load, capped at 512 MiB of data.") var keys = 100_000
     @Option(
         help: "Work in this directory, which must be empty (default: a temporary one).", transform: ArgumentText.plain)
     var directory: String?
     @Flag(help: "Run the same workloads on the C libraries, called directly.") var raw = false
-    @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table, json or csv.")
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table, json or csv.")
     var format: BenchFormat = .table
     @Option(help: "Write a report with plots into this file.", transform: ArgumentText.plain) var html: String?
-    @Option(help: "Families of the memory workload.") var families = 256
+    @Option(help: "Column families in the memory workload.") var families = 256
     @Option(help: "MiB of keys and values that the memory workload fills.") var fillMib = 1024
     @Option(help: "Seconds for which the memory workload overwrites.") var churnSeconds = 30.0
     @Option(help: .hidden) var worker: String?

@@ -49,7 +49,7 @@ final class WorkerProcess {
         close(replies)
     }
 
-    private var ended: BenchError { BenchError("\(name): its process has ended") }
+    private var ended: BenchError { BenchError("\(name): the worker process exited") }
 
     private func readLine() throws -> [UInt8] {
         var buffer = [UInt8](repeating: 0, count: 65_536)

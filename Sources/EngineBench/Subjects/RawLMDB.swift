@@ -25,7 +25,7 @@
         init(_ directory: String) throws {
             var opened: OpaquePointer?
             try lmdb(mdb_env_create(&opened))
-            guard let opened else { throw BenchError("LMDB makes no environment") }
+            guard let opened else { throw BenchError("LMDB failed to create an environment") }
             environment = opened
             mdb_env_set_mapsize(opened, 1 << 40)
             mdb_env_set_maxdbs(opened, 8192)
@@ -49,7 +49,7 @@
         private static func begin(_ environment: OpaquePointer, _ state: inout State) throws -> OpaquePointer {
             if let open = state.transaction { return open }
             try lmdb(mdb_txn_begin(environment, nil, 0, &state.transaction))
-            guard let begun = state.transaction else { throw BenchError("LMDB begins no transaction") }
+            guard let begun = state.transaction else { throw BenchError("LMDB failed to begin a transaction") }
             return begun
         }
 
@@ -198,7 +198,7 @@
                 }
                 var begun: OpaquePointer?
                 try lmdb(mdb_txn_begin(owner.environment, nil, UInt32(MDB_RDONLY), &begun))
-                guard let begun else { throw BenchError("LMDB begins no transaction") }
+                guard let begun else { throw BenchError("LMDB failed to begin a transaction") }
                 transaction = begun
             }
 

@@ -15,7 +15,7 @@
 
         init(_ directory: String) throws {
             guard let cache = rocksdb_cache_create_lru(RocksOptions.blockCacheBytes) else {
-                throw BenchError("RocksDB makes no cache")
+                throw BenchError("RocksDB failed to create a cache")
             }
             self.cache = cache
             let options = RocksOptions.make(cache: cache)
@@ -28,14 +28,14 @@
                     return rocksdb_open_column_families(options, directory, 1, &names, &familyOptions, &handle, error)
                 }
             }
-            guard let opened, let handle else { throw BenchError("RocksDB doesn't open \(directory)") }
+            guard let opened, let handle else { throw BenchError("RocksDB failed to open \(directory)") }
             database = opened
             unused = handle
         }
 
         func createFamily(_ family: UInt64) throws {
             let raw = try rocks { rocksdb_create_column_family(database, options, "f\(family)", $0) }
-            guard let raw else { throw BenchError("RocksDB makes no family") }
+            guard let raw else { throw BenchError("RocksDB failed to create a column family") }
             families.withLock { $0[family] = Handle(raw: raw) }
         }
 

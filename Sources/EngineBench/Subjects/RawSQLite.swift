@@ -105,7 +105,7 @@
             defer { idle.withLock { $0.append(source) } }
             let target = try Connection("\(directory)/engine.db")
             guard let backup = sqlite3_backup_init(target.raw, "main", source.raw, "main") else {
-                throw BenchError("SQLite begins no backup")
+                throw BenchError("SQLite failed to start a backup")
             }
             let code = sqlite3_backup_step(backup, -1)
             sqlite3_backup_finish(backup)
@@ -134,7 +134,7 @@
                 let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
                 guard sqlite3_open_v2(path, &opened, flags, nil) == SQLITE_OK, let opened else {
                     sqlite3_close_v2(opened)
-                    throw BenchError("SQLite doesn't open \(path)")
+                    throw BenchError("SQLite failed to open \(path)")
                 }
                 raw = opened
                 sqlite3_busy_timeout(raw, 10_000)

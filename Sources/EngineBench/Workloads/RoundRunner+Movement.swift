@@ -63,7 +63,7 @@ extension RoundRunner {
         defer { view.close() }
         for number in [0, data.keys / 2, data.keys - 1] {
             guard try view.get(BenchFamily.incoming, Dataset.key(number)) == data.valueBytes else {
-                throw BenchError("key \(number) was lost on the way")
+                throw BenchError("key \(number) was lost in the transfer")
             }
         }
     }

@@ -13,7 +13,7 @@ extension RoundRunner {
             for index in keys.indices { Dataset.set(&keys[index], random.below(data.keys), isMissing: isMissing) }
         }
         let check = { (found: Int?) throws in
-            guard found == expected else { throw BenchError("a get finds what isn't there, or misses what is") }
+            guard found == expected else { throw BenchError("a get returned a wrong result") }
         }
         let meter = Meter.start()
         defer { meter.stop(&round) }
@@ -42,7 +42,7 @@ extension RoundRunner {
             }
             try round.repeatCalls(seconds: seconds, perDraw: lists.count, keysPerCall: count, draw: draw) { index in
                 guard try view.multiGet(BenchFamily.data, lists[index]) == count else {
-                    throw BenchError("a multi-get misses what is there")
+                    throw BenchError("a multi-get missed an existing key")
                 }
             }
         default:
@@ -54,7 +54,7 @@ extension RoundRunner {
             }
             try round.repeatCalls(seconds: seconds, perDraw: starts.count, keysPerCall: count, draw: draw) { index in
                 guard try view.scan(BenchFamily.data, from: starts[index], count: count) == bytes else {
-                    throw BenchError("a scan misses what is there")
+                    throw BenchError("a scan missed an existing key")
                 }
             }
         }

@@ -128,7 +128,7 @@
         }
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
-            guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
+            guard family != Journal.family else { throw .unsupported("\(family), which is reserved for the journal") }
             try locked { (environment) throws(EngineError) in try create(family, environment) }
         }
 

@@ -65,7 +65,7 @@
             let second = try Self.read(descriptor, path, at: UInt64(pageBytes), count: Layout.metaBytes)
             // LMDB takes it from the newer one, and divides by it.
             guard second.number(Layout.pageBytes, as: UInt32.self) == UInt32(pageBytes) else {
-                throw .corruption(place: "\(path): its two heads give different sizes of a page")
+                throw .corruption(place: "\(path): its two meta pages disagree on the page size")
             }
             // Transactions write the two in turn. A number that is out of turn was not written by one, and LMDB would
             // take the larger one for the newest.
@@ -74,7 +74,7 @@
             guard max(even, odd) < 1 << 62,
                 (even, odd) == (0, 0) || (even & 1 == 0 && odd & 1 == 1 && (even &+ 1 == odd || odd &+ 1 == even))
             else {
-                throw .corruption(place: "\(path): transactions \(even) and \(odd) don't follow each other")
+                throw .corruption(place: "\(path): transactions \(even) and \(odd) are not consecutive")
             }
             let newest = even > odd ? first : second
             lastPage = newest.number(Layout.lastPage, as: UInt64.self)

@@ -264,7 +264,8 @@
             let bytes = Int(mark.foundTag & (1 << lengthBits - 1))
             let manifest = try readFile(path, limit: 1 << 31)
             guard manifest.count >= bytes, RocksLog.isWhole(manifest, through: bytes) else {
-                throw .corruption(place: "\(path): cut or damaged within the first \(bytes) bytes, which were synced")
+                throw .corruption(
+                    place: "\(path): truncated or damaged within the first \(bytes) bytes, which were synced")
             }
         }
     }

@@ -30,7 +30,10 @@
             guard free >= floorBytes + UInt64(bytes) else {
                 throw .noSpace(
                     place:
-                        "\(path): \(free >> 20) MiB are free, and RocksDB needs \(floorBytes >> 20) for its own work"
+                        """
+                        \(path): \(free >> 20) MiB are free, and RocksDB needs \(floorBytes >> 20) MiB for \
+                        flushes and compactions
+                        """
                 )
             }
         }

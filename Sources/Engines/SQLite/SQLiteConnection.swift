@@ -111,7 +111,7 @@
         func moveLog() throws(EngineError) -> (frames: Int32, moved: Int32) {
             var (frames, moved): (Int32, Int32) = (0, 0)
             let code = sqlite3_wal_checkpoint_v2(raw, "main", SQLITE_CHECKPOINT_PASSIVE, &frames, &moved)
-            try check(code, "moving the log into the file")
+            try check(code, "checkpointing the WAL")
             return (frames, moved)
         }
 

@@ -230,7 +230,7 @@
         }
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
-            guard family != Journal.family else { throw .unsupported("\(family), which is the journal's") }
+            guard family != Journal.family else { throw .unsupported("\(family), which is reserved for the journal") }
             try locked { (writer, state) throws(EngineError) in
                 if state.families.contains(family) { return }
                 try commit(overlay.flushing(), writer, &state, synced: true) { () throws(EngineError) in

@@ -80,7 +80,7 @@
             var tally = FamilyTally()
             do throws(EngineError) {
                 guard manifest.files.map(\.name) == [name] else {
-                    throw .corruption(place: "\(directory): a family of this form is one file, \(name)")
+                    throw .corruption(place: "\(directory): an export in this format must be one file, \(name)")
                 }
                 for path in try ExportFile.verified(manifest, in: directory) {
                     let source = try SQLiteConnection(path: path, readOnly: true)

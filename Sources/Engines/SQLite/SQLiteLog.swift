@@ -18,7 +18,7 @@
             path = "\(file)-wal"
             noted = Mutex((0, 0))
             if mark.isFound, (fileBytes(file) ?? 0) < 512 {
-                throw .corruption(place: "\(file): missing or cut, but it has been written to")
+                throw .corruption(place: "\(file): missing or truncated, but it has been written to")
             }
             guard mark.found > 0 else { return }
             let log = try Self.read(path)
@@ -38,9 +38,11 @@
             }
             throw .corruption(
                 place:
-                    "\(path): missing or damaged, but \(mark.found) pages of it were synced. If somebody has opened \(file) with "
-                    + "another program since the node stopped, that has moved them into it and nothing is lost: then remove "
-                    + "\(directory)/\(SyncMark.name). If nobody has, replace this member")
+                    """
+                    \(path): missing or damaged, but \(mark.found) pages of it were synced. If another program \
+                    opened \(file) after the node stopped, it checkpointed the WAL and nothing is lost: remove \
+                    \(directory)/\(SyncMark.name). Otherwise replace this member
+                    """)
         }
 
         /// A commit was synced, with `frames` pages in the log.

@@ -50,8 +50,10 @@ public struct EarlierArchive: Sendable {
         let archive = try Archive(path)
         guard archive.manifest.clusterId == clusterId else {
             throw .mismatch(
-                "\(path) is of cluster \(archive.manifest.clusterId), and this is cluster \(clusterId); name an earlier "
-                    + "backup of this one, or leave --since out")
+                """
+                \(path) belongs to cluster \(archive.manifest.clusterId), but this is cluster \(clusterId); give \
+                an earlier backup of this cluster, or leave --since out
+                """)
         }
         self.path = path
         for group in archive.manifest.groups {

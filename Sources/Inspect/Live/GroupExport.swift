@@ -126,7 +126,7 @@ public struct ArchivePull {
         }
         if let free = surroundings.freeBytes(writer.path), needed > free {
             throw EngineError.noSpace(
-                place: "\(title) has \(needed) bytes, and \(writer.destination) has room for \(free)")
+                place: "\(title) needs \(needed) bytes, but \(writer.destination) has only \(free) free")
         }
         progress.stage = title
         progress.bytes = 0
@@ -174,7 +174,7 @@ public struct ArchivePull {
                 let piece = try await export.read(
                     family: family, file: number, offset: UInt64(bytes.count), length: length)
                 guard piece.count <= Int(length) else {
-                    throw EngineError.corruption(place: "\(path): more bytes came than were asked for")
+                    throw EngineError.corruption(place: "\(path): received more bytes than requested")
                 }
                 guard !piece.isEmpty else { throw NothingCame() }
                 bytes += piece
@@ -200,7 +200,7 @@ public struct ArchivePull {
         }
         // Nothing is written that isn't what the sender announced.
         guard crc32c(bytes) == file.crc32c else {
-            throw EngineError.corruption(place: "\(path): what came is not what was announced")
+            throw EngineError.corruption(place: "\(path): the received data does not match the manifest")
         }
         try writeFile(path, bytes)
     }
@@ -214,7 +214,7 @@ extension SnapshotHeader {
     /// The header of an export, which must fit its manifests. A node may send anything.
     fileprivate init(of export: some GroupExport, _ title: String) throws(EngineError) {
         do throws(CodingError) { try self.init(encoded: export.header) } catch {
-            throw .corruption(place: "what node \(export.nodeId) sent of \(title): \(error.place)")
+            throw .corruption(place: "node \(export.nodeId)'s export of \(title): \(error.place)")
         }
         guard families.count == export.manifests.count else {
             throw .corruption(
@@ -222,10 +222,13 @@ extension SnapshotHeader {
                     + "\(families.count)")
         }
         for manifest in export.manifests {
-            try manifest.verifySeal("what node \(export.nodeId) sent of \(title)")
+            try manifest.verifySeal("node \(export.nodeId)'s export of \(title)")
             guard manifest.format == ChunkFormat.portable else {
                 throw .mismatch(
-                    "node \(export.nodeId) sent a family in the form \(manifest.format); use its own program")
+                    """
+                    node \(export.nodeId) sent a family in unsupported format \(manifest.format); use the same \
+                    build as the node
+                    """)
             }
             if let file = manifest.files.first(where: { $0.bytes > ArchivePull.fileBytesMax }) {
                 throw .tooLarge(

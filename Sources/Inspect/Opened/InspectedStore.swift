@@ -156,7 +156,7 @@ struct StorePlace {
         if !names.contains("FLOTILLA"), EngineKind.found(in: path) != nil {
             path = Self.parent(of: path)
             guard fileExists("\(path)/engine") else {
-                throw .mismatch("\(given) holds an engine's files alone; put them into a directory as engine/")
+                throw .mismatch("\(given) holds only engine files; put them into a directory as engine/")
             }
             self = try StorePlace(path)
             return
@@ -171,7 +171,7 @@ struct StorePlace {
         } else if names.contains(where: { Self.isGroup($0) && fileExists("\(path)/\($0)/0") }) {
             throw .corruption(place: "\(path) is a snapshot or backup that was never finished; make it again")
         } else if names.contains(UnfinishedOutput.name) {
-            throw .corruption(place: "\(path) holds what was never finished; make it again")
+            throw .corruption(place: "\(path) holds output that was never finished; make it again")
         } else {
             throw .mismatch(
                 "\(path) is neither a snapshot or backup (no \(Archive.manifestName)) nor a node's directory "

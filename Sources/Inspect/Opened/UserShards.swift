@@ -70,7 +70,7 @@ extension InspectedStore {
     public func userShards(_ selection: RecordSelection = RecordSelection()) throws(EngineError) -> [UserShard] {
         let groups = try groups(selection.gid)
         if !groups.isEmpty, groups.allSatisfy(\.isController) {
-            throw .mismatch("\(path) is a controller's: it holds the shard map and no keys; `inspect` shows it")
+            throw .mismatch("\(path) belongs to a controller: it holds the shard map and no keys; use `inspect`")
         }
         var chosen: [ShardID: UserShard] = [:]
         for group in groups where !group.isController {

@@ -22,7 +22,7 @@ public final class ForcedRecovery {
     public init(_ path: String) throws(EngineError) {
         directory = try NodeDirectory.openStopped(path)
         let identity = directory.identity
-        if let place = identity.movedTo { throw .mismatch("the node of \(path) lives in \(place) now; recover that") }
+        if let place = identity.movedTo { throw .mismatch("\(path) was converted to \(place); recover that directory") }
         if identity.isCopy == true {
             throw .mismatch(
                 "\(path) is a copy of \(identity.summary), which may have voted and written since; recover the original"
@@ -87,7 +87,7 @@ public final class ForcedRecovery {
         case .nothingHere?:
             return "\(directory.path) holds no rows of \(who): it was never a member; recover another node of the group"
         case .notVoter?:
-            return "\(who) has no vote in its group, and its log may lack what was acknowledged; recover a voter"
+            return "\(who) has no vote in its group, and its log may lack acknowledged writes; recover a voter"
         case .onlyVoter?: return "\(who) is the only voter of its group already; start it"
         }
     }

@@ -20,7 +20,7 @@ public enum ArchiveMaker {
     ) throws(EngineError) -> ArchiveManifest {
         let store = try open(path, out, progress)
         let groups = try store.groups(gid)
-        guard !groups.isEmpty else { throw .mismatch("\(path) holds no group; its node has never taken part") }
+        guard !groups.isEmpty else { throw .mismatch("\(path) holds no group; its node has never been a member") }
         let manifest = ArchiveManifest(
             kind: .snapshot, clusterId: try store.clusterId() ?? "", createdAtMs: createdAtMs, madeBy: madeBy)
         return try write(manifest, to: out) { (writer) throws(EngineError) in
@@ -38,9 +38,9 @@ public enum ArchiveMaker {
         var clusterId: String?
         for path in paths {
             let id = try open(path, out, progress).clusterId()
-            guard let id else { throw .mismatch("\(path) is of no cluster yet; its node has never taken part") }
+            guard let id else { throw .mismatch("\(path) belongs to no cluster yet; its node has never been a member") }
             if let clusterId, clusterId != id {
-                throw .mismatch("\(path) is of cluster \(id), and \(paths[0]) of cluster \(clusterId)")
+                throw .mismatch("\(path) belongs to cluster \(id), but \(paths[0]) to cluster \(clusterId)")
             }
             clusterId = id
         }
@@ -64,10 +64,10 @@ public enum ArchiveMaker {
             throw .mismatch("\(path) is a \(store.kind.rawValue) already; name the directory of a stopped node")
         }
         if let place = store.identity?.livesElsewhere {
-            throw .mismatch("the node of \(path) lives in \(place) now; back that up")
+            throw .mismatch("\(path) was converted to \(place); back up that directory")
         }
         guard !InspectFiles.isInside(out, path) else {
-            throw .mismatch("\(out) lies in \(path), which must not change; choose another directory")
+            throw .mismatch("\(out) is inside \(path), which must not change; choose another directory")
         }
         return store
     }

@@ -80,10 +80,10 @@ final class ShardCheck {
             found(wrongRows == 1 ? firstProblem : "\(firstProblem), and \(wrongRows - 1) more rows that don't belong")
         }
         if sessions != ends {
-            found("\(sessions.count) session rows, and \(ends.count) rows of session ends that don't match them")
+            found("\(sessions.count) session rows do not match the \(ends.count) rows of the session expiry index")
         }
         if endingKeys != keyEnds {
-            found("\(endingKeys.count) keys that end, and \(keyEnds.count) rows of keys' ends that don't match them")
+            found("\(endingKeys.count) keys with a TTL do not match the \(keyEnds.count) rows of the expiry index")
         }
         if openSessions != sessionsRecorded {
             found("\(openSessions) open sessions, and the shard's record counts \(sessionsRecorded)")

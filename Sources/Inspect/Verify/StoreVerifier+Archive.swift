@@ -34,7 +34,7 @@ extension StoreVerifier {
             guard
                 (applied.position.index, applied.position.term, applied.logTime)
                     == (group.appliedIndex, group.appliedTerm, group.logTimeMs)
-            else { throw .corruption(place: "it has another position than the manifest") }
+            else { throw .corruption(place: "its log position differs from the manifest") }
         }
         guard let opened else {
             // Nothing says what the families mean, but their files can be checked.
@@ -134,7 +134,7 @@ final class FamilyTallyCheck {
             return "content hash \(hash), and the manifest lists \(manifest.contentHash)"
         }
         guard bytes == manifest.bytes, firstKey == manifest.firstKey, last.bytes == manifest.lastKey else {
-            return "other bytes, first or last key than the manifest lists"
+            return "its size, first key or last key differs from the manifest"
         }
         return nil
     }

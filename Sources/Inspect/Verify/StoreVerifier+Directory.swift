@@ -11,14 +11,14 @@ extension StoreVerifier {
         if let identity = store.identity {
             try verify(identity, of: store)
         } else {
-            warn(path, "it has no file FLOTILLA; the engine was told by its files")
+            warn(path, "it has no file FLOTILLA; the engine was detected from its files")
         }
         let present = try engine.families()
         var owners: [FamilyID: String] = [FamilyTable.node: "the table of groups"]
         func claim(_ family: FamilyID, _ name: String) {
             if let other = owners[family] { damage("\(family)", "it is named twice: \(other), and \(name)") }
             owners[family] = name
-            if !present.contains(family) { damage("\(family) (\(name))", "the tables name it, and it doesn't exist") }
+            if !present.contains(family) { damage("\(family) (\(name))", "it is referenced but doesn't exist") }
         }
         for group in store.groups {
             claim(group.layout.log, "the log of \(group.title)")
@@ -64,7 +64,7 @@ extension StoreVerifier {
                 if !isOrdered { throw .corruption(place: "keys out of order") }
             }
             if name == nil, rows > 0 {
-                warn("\(family)", "\(rows) rows that nothing names; the node removes them at its next start")
+                warn("\(family)", "\(rows) unreferenced rows; the node removes them at its next start")
             }
         }
     }
@@ -81,7 +81,7 @@ extension StoreVerifier {
             try attempt("the bootstrap record of \(group.title)") { () throws(EngineError) in
                 guard let cluster = identity.clusterId, let founded = try group.foundedCluster() else { return }
                 if cluster != founded {
-                    damage("FLOTILLA", "it says cluster \(cluster), and \(group.title) was founded in \(founded)")
+                    damage("FLOTILLA", "it names cluster \(cluster), but \(group.title) was bootstrapped in \(founded)")
                 }
             }
             try attempt("the tables of \(group.title)") { () throws(EngineError) in
@@ -126,7 +126,7 @@ extension StoreVerifier {
             }
             guard let family = staged.family, present.contains(family) else {
                 if staged.family == nil, note.hashes != ShardHashes() {
-                    damage("\(name), staged, of \(group.title)", "it has no family, and its note counts records")
+                    damage("\(name), staged, of \(group.title)", "it has no family, but its staging record counts rows")
                 }
                 continue
             }
@@ -143,7 +143,9 @@ extension StoreVerifier {
                     check?.add(key, value)
                     return true
                 }
-                if hashes != note.hashes { throw .corruption(place: "its content hash is not what its note says") }
+                if hashes != note.hashes {
+                    throw .corruption(place: "its content hash differs from its staging record")
+                }
             }
             if isRead { check?.finish { damage(place, $0) } }
         }
@@ -163,7 +165,7 @@ extension StoreVerifier {
             try group.layout.scanLog(in: group.view) { row in
                 progress.count(row.rowBytes)
                 if row.index != last &+ 1 { problem = problem ?? "entry \(last &+ 1) is missing" }
-                if row.term < term { problem = problem ?? "the term falls at entry \(row.index)" }
+                if row.term < term { problem = problem ?? "the term decreases at entry \(row.index)" }
                 if row.index == applied.position.index, row.term != applied.position.term {
                     problem = problem ?? "applied is \(applied.position), and the entry has term \(row.term)"
                 }

@@ -26,12 +26,12 @@ extension StoreVerifier {
                 if let shard = ShardRecord.shard(ofChanges: name) {
                     if records[shard]?.tracking == nil {
                         damage(
-                            "\(name) of \(group.title)", "it notes what changes in a shard that nobody copies")
+                            "\(name) of \(group.title)", "it tracks changes of a shard that is not migrating")
                     }
                     continue
                 }
                 guard let shard = ShardRecord.shard(ofFamily: name) else {
-                    damage("the table of families of \(group.title)", "it names \(name), which is no shard")
+                    damage("the table of families of \(group.title)", "it names \(name), which is not a shard")
                     continue
                 }
                 guard let count, let record = records[shard] else {
@@ -39,7 +39,7 @@ extension StoreVerifier {
                     continue
                 }
                 if record.state == .gone {
-                    damage("\(name) of \(group.title)", "its shard has gone, and its family is here")
+                    damage("\(name) of \(group.title)", "its shard was removed, but the family remains")
                 }
                 checks[name] = ShardCheck(shard: shard, shardCount: count, sessionsRecorded: record.sessions)
             }

@@ -5,39 +5,41 @@ extension Command {
     private static let open = flags + ["no_auth"]
 
     static let connections = [
-        connection("ping", -1, flags, "Answers PONG, or what it was given.") { words throws(CommandError) in
+        connection("ping", -1, flags, "Returns PONG or the given message.") { words throws(CommandError) in
             guard words.left < 2 else { throw CommandError("ERR wrong number of arguments for 'ping' command") }
             return .say(words.isAtEnd ? .text("PONG") : .bytes(try words.next()))
         },
-        connection("echo", 2, flags, "Answers what it was given.") { words throws(CommandError) in
+        connection("echo", 2, flags, "Returns the given message.") { words throws(CommandError) in
             .say(.bytes(try words.next()))
         },
         connection("hello", -1, open, "Chooses the protocol's version.") { .turn(.hello($0.rest())) },
-        connection("auth", -2, open, "Says the password.") { words throws(CommandError) in
+        connection("auth", -2, open, "Authenticates the connection.") { words throws(CommandError) in
             guard words.left < 3 else { throw .syntax }
             let first = try words.next()
             guard !words.isAtEnd else { return .turn(.authenticate(user: nil, password: first)) }
             return .turn(.authenticate(user: first, password: try words.next()))
         },
-        connection("quit", -1, open, "Ends the connection.") { _ in .turn(.quit) },
-        connection("reset", 1, open, "Forgets what was said on the connection.") { _ in .turn(.reset) },
+        connection("quit", -1, open, "Closes the connection.") { _ in .turn(.quit) },
+        connection("reset", 1, open, "Resets the connection state.") { _ in .turn(.reset) },
         connection("select", 2, flags, "There is one database, 0.") { words throws(CommandError) in
             let number = try words.integer()
             guard number == 0 else { throw CommandError("ERR SELECT is not allowed in cluster mode") }
             return .say(.ok)
         },
-        connection("readonly", 1, flags, group: "cluster", "Does nothing: leaders alone read.") { _ in .say(.ok) },
-        connection("readwrite", 1, flags, group: "cluster", "Does nothing: leaders alone read.") { _ in .say(.ok) },
+        connection("readonly", 1, flags, group: "cluster", "Has no effect: only leaders serve reads.") { _ in .say(.ok)
+        },
+        connection("readwrite", 1, flags, group: "cluster", "Has no effect: only leaders serve reads.") { _ in .say(.ok)
+        },
         connection("asking", 1, flags, group: "cluster", "Does nothing: a shard has one owner at any time.") { _ in
             .say(.ok)
         },
-        connection("client", -2, flags, "What is known of connections.") { _ throws(CommandError) in throw .syntax }
+        connection("client", -2, flags, "Manages client connections.") { _ throws(CommandError) in throw .syntax }
             .with(clients),
         connection("multi", 1, flags, group: "transactions", "Begins a transaction.") { _ in .turn(.multi) },
-        connection("exec", 1, flags, group: "transactions", "Carries the transaction out.") { _ in .turn(.exec) },
-        connection("discard", 1, flags, group: "transactions", "Forgets the transaction.") { _ in .turn(.discard) },
-        connection("unwatch", 1, flags, group: "transactions", "Watches no keys any more.") { _ in .turn(.unwatch) },
-        Command("watch", -2, .all, flags, group: "transactions", "The next transaction needs these keys unchanged.") {
+        connection("exec", 1, flags, group: "transactions", "Executes the transaction.") { _ in .turn(.exec) },
+        connection("discard", 1, flags, group: "transactions", "Discards the transaction.") { _ in .turn(.discard) },
+        connection("unwatch", 1, flags, group: "transactions", "Unwatches all keys.") { _ in .turn(.unwatch) },
+        Command("watch", -2, .all, flags, group: "transactions", "Aborts the next transaction if these keys change.") {
             .turn(.watch($0.rest()))
         },
     ]
@@ -50,16 +52,16 @@ extension Command {
     }
 
     private static let clients = [
-        connection("client|id", 2, flags, "The connection's number.") { _ in .turn(.clientID) },
-        connection("client|getname", 2, flags, "What the connection is called.") { _ in .turn(.name) },
-        connection("client|info", 2, flags, "What is known of this connection.") { _ in .ask(.clients(.own)) },
-        connection("client|list", -2, flags, "What is known of all connections, or of some.") {
+        connection("client|id", 2, flags, "Returns the connection ID.") { _ in .turn(.clientID) },
+        connection("client|getname", 2, flags, "Returns the connection name.") { _ in .turn(.name) },
+        connection("client|info", 2, flags, "Describes this connection.") { _ in .ask(.clients(.own)) },
+        connection("client|list", -2, flags, "Lists connections.") {
             words throws(CommandError) in .ask(.clients(try choice(&words)))
         },
-        connection("client|setname", 3, flags, "Calls the connection something.") { words throws(CommandError) in
+        connection("client|setname", 3, flags, "Sets the connection name.") { words throws(CommandError) in
             .turn(.setName(try name(try words.next())))
         },
-        connection("client|setinfo", 4, flags, "Says which library asks: LIB-NAME or LIB-VER.") {
+        connection("client|setinfo", 4, flags, "Sets the client's LIB-NAME or LIB-VER.") {
             words throws(CommandError) in
             let (field, value) = (try words.word(), try words.next())
             guard ["LIB-NAME", "LIB-VER"].contains(field) else {
@@ -75,9 +77,9 @@ extension Command {
             default: throw .syntax
             }
         },
-        connection("client|no-evict", 3, flags, "Does nothing: nobody is evicted.", make: nothing),
+        connection("client|no-evict", 3, flags, "Has no effect.", make: nothing),
         connection("client|no-touch", 3, flags, "Does nothing: nothing is evicted.", make: nothing),
-        connection("client|kill", -3, flags, "Ends connections.") { words throws(CommandError) in
+        connection("client|kill", -3, flags, "Closes connections.") { words throws(CommandError) in
             .turn(.kill(try filter(&words)))
         },
     ]

@@ -4,15 +4,15 @@ extension Command {
     private static let read = ["readonly", "fast"]
 
     static let lifetimes = [
-        limit("expire", unit: 1_000, isAbsolute: false, "Lets a key end after so many seconds."),
-        limit("pexpire", unit: 1, isAbsolute: false, "Lets a key end after so many milliseconds."),
-        limit("expireat", unit: 1_000, isAbsolute: true, "Lets a key end at a time in Unix seconds."),
-        limit("pexpireat", unit: 1, isAbsolute: true, "Lets a key end at a time in Unix milliseconds."),
-        left("ttl", "Seconds until a key ends.") { end, now in seconds(end - min(end, now)) },
-        left("pttl", "Milliseconds until a key ends.") { end, now in end - min(end, now) },
-        left("expiretime", "When a key ends, in Unix seconds.") { end, _ in seconds(end) },
-        left("pexpiretime", "When a key ends, in Unix milliseconds.") { end, _ in end },
-        Command("persist", 2, .one, ["write", "fast"], group: "generic", "Lets a key be there for ever.") {
+        limit("expire", unit: 1_000, isAbsolute: false, "Sets a key's TTL in seconds."),
+        limit("pexpire", unit: 1, isAbsolute: false, "Sets a key's TTL in milliseconds."),
+        limit("expireat", unit: 1_000, isAbsolute: true, "Sets a key's expiry time in Unix seconds."),
+        limit("pexpireat", unit: 1, isAbsolute: true, "Sets a key's expiry time in Unix milliseconds."),
+        left("ttl", "Returns a key's TTL in seconds.") { end, now in seconds(end - min(end, now)) },
+        left("pttl", "Returns a key's TTL in milliseconds.") { end, now in end - min(end, now) },
+        left("expiretime", "Returns a key's expiry time in Unix seconds.") { end, _ in seconds(end) },
+        left("pexpiretime", "Returns a key's expiry time in Unix milliseconds.") { end, _ in end },
+        Command("persist", 2, .one, ["write", "fast"], group: "generic", "Removes a key's TTL.") {
             words throws(CommandError) in
             .take([KeyStep(try words.next(), .limit(.endless, if: .hasEnd))], number)
         },
@@ -75,31 +75,33 @@ extension Command {
             words throws(CommandError) in
             .take([KeyStep(try words.next(), .delete(if: .equal(try words.next())))], number)
         },
-        Command("exists", -2, .all, read, group: "generic", "How many of these keys there are.", make: present)
+        Command("exists", -2, .all, read, group: "generic", "Counts the given keys that exist.", make: present)
             .scattering,
-        Command("touch", -2, .all, read, group: "generic", "How many of these keys there are.", make: present)
+        Command("touch", -2, .all, read, group: "generic", "Counts the given keys that exist.", make: present)
             .scattering,
         Command("type", 2, .one, read, group: "generic", "The type of a key's value.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .read)]) { answers, _ in
                 if case .value = answers.first { .text("string") } else { .text("none") }
             }
         },
-        Command("rename", 3, .two, ["write"], group: "generic", "Gives a value another key.") {
+        Command("rename", 3, .two, ["write"], group: "generic", "Renames a key.") {
             words throws(CommandError) in
             .take([KeyStep(try words.next(), .rename(to: try words.next(), replaces: true))], okOrNull)
         },
-        Command("renamenx", 3, .two, ["write", "fast"], group: "generic", "Gives a value another key that is absent.") {
+        Command(
+            "renamenx", 3, .two, ["write", "fast"], group: "generic", "Renames a key if the new name does not exist."
+        ) {
             words throws(CommandError) in
             .take([KeyStep(try words.next(), .rename(to: try words.next(), replaces: false))], number)
         },
         Command(
             "copy", -3, .two, ["write", "denyoom"], group: "generic", "Copies a value to another key.", make: copy),
-        Command("object", -2, [], group: "generic", "How a value is kept.") { _ throws(CommandError) in
+        Command("object", -2, [], group: "generic", "Inspects a value.") { _ throws(CommandError) in
             throw .syntax
         }.with([
             Command(
                 "object|encoding", 3, Keys(first: 2, last: 2, step: 1), ["readonly"], group: "generic",
-                "As Redis would keep it."
+                "Returns the encoding that Redis would use."
             ) { words throws(CommandError) in
                 .take([KeyStep(try words.next(), .read)]) { answers, _ in
                     guard case .value(let value, _, _) = answers.first else { return .null }
@@ -110,9 +112,11 @@ extension Command {
         Command("keys", 2, ["readonly"], group: "generic", "The keys of this node that match a pattern.") {
             words throws(CommandError) in .ask(.keys(pattern: try words.pattern()))
         },
-        Command("scan", -2, ["readonly"], group: "generic", "Some keys of this node, and where to go on.", make: scan),
+        Command("scan", -2, ["readonly"], group: "generic", "Iterates over this node's keys.", make: scan),
         Command("dbsize", 1, read, group: "server", "How many keys this node serves.") { _ in .ask(.size) },
-        Command("randomkey", 1, ["readonly"], group: "generic", "Any key of this node.") { _ in .ask(.randomKey) },
+        Command("randomkey", 1, ["readonly"], group: "generic", "Returns a random key of this node.") { _ in
+            .ask(.randomKey)
+        },
     ]
 
     private static func delete(_ words: inout Arguments) throws(CommandError) -> Request {

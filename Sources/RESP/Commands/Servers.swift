@@ -5,17 +5,17 @@ extension Command {
 
     static let servers = [
         server("time", 1, "The node's clock.") { _ in .ask(.time) },
-        server("info", -1, "What the node says of itself.") { words in
+        server("info", -1, "Returns server information.") { words in
             .ask(.info(words.rest().map { Arguments.word($0).lowercased() }))
         },
-        Command("wait", 3, flags, group: "generic", "How many others have what was acknowledged.") {
+        Command("wait", 3, flags, group: "generic", "Returns the number of followers in a write quorum.") {
             words throws(CommandError) in
             _ = try words.integer()
             guard try words.integer(or: lateness) >= 0
             else { throw CommandError("ERR timeout is negative") }
             return .ask(.replicas)
         },
-        server("config", -2, "The few settings that clients ask for.", make: none).with([
+        server("config", -2, "Reads configuration settings.", make: none).with([
             server("config|get", -3, "The settings that match patterns.") { words throws(CommandError) in
                 var patterns: [String] = []
                 while !words.isAtEnd { patterns.append(Arguments.word(try words.pattern()).lowercased()) }
@@ -25,24 +25,24 @@ extension Command {
                 throw CommandError("ERR CONFIG SET is not known here; nodes are configured on their command line")
             },
         ]),
-        server("slowlog", -2, "Commands that took long.", make: none).with([
-            server("slowlog|get", -2, "The last ones, 10 or as many as are asked for.", make: slowCommands),
-            server("slowlog|len", 2, "How many there are.") { _ in .ask(.slowLog(.length)) },
-            server("slowlog|reset", 2, "Forgets them.") { _ in .ask(.slowLog(.reset)) },
+        server("slowlog", -2, "Manages the slow log.", make: none).with([
+            server("slowlog|get", -2, "Returns the latest entries, 10 by default.", make: slowCommands),
+            server("slowlog|len", 2, "Returns the number of entries.") { _ in .ask(.slowLog(.length)) },
+            server("slowlog|reset", 2, "Clears the slow log.") { _ in .ask(.slowLog(.reset)) },
         ]),
-        Command("lolwut", -1, ["readonly", "fast"], group: "server", "Which program this is.") { _ in
+        Command("lolwut", -1, ["readonly", "fast"], group: "server", "Returns the server's name.") { _ in
             .say(.lines("Flotilla: a fleet of Raft groups.\n"))
         },
         server("cluster", -2, "Which node serves which slots.", make: none).with(cluster),
-        server("command", -1, "What commands there are.") { _ in .say(.array(sorted.map(\.description))) }
+        server("command", -1, "Describes the supported commands.") { _ in .say(.array(sorted.map(\.description))) }
             .with(commands),
         Command(
-            "flushall", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.",
+            "flushall", -1, ["write"], group: "server", "Deletes all keys of this node. Requires --resp-flush.",
             make: flush),
         Command(
-            "flushdb", -1, ["write"], group: "server", "Deletes all keys of this node, if it was started so.",
+            "flushdb", -1, ["write"], group: "server", "Deletes all keys of this node. Requires --resp-flush.",
             make: flush),
-        server("flotilla.session", -2, "Lets a write be sent again without being carried out twice.", make: session),
+        server("flotilla.session", -2, "Numbers a write so that a retry is not executed twice.", make: session),
     ]
 
     private static let lateness = CommandError("ERR timeout is not an integer or out of range")
@@ -67,13 +67,13 @@ extension Command {
         let token = try words.next()
         if words.isAtEnd, Arguments.word(token) == "NEW" { return .ask(.newSession) }
         guard let (token, end) = SessionToken.read(token) else {
-            throw CommandError("ERR that is no session; FLOTILLA.SESSION NEW answers with one")
+            throw CommandError("ERR invalid session token; get one with FLOTILLA.SESSION NEW")
         }
         let sequence = try words.integer()
         let lowest = words.isAtEnd ? sequence : try words.integer()
         guard sequence > 0, (1...sequence).contains(lowest), words.isAtEnd else {
             throw CommandError(
-                "ERR give the write's number, from 1, and perhaps the lowest one that has had no answer")
+                "ERR give the write's sequence number, from 1, and optionally the lowest unacknowledged one")
         }
         return .turn(
             .number(
@@ -95,11 +95,11 @@ extension Command {
     private static func isSlot(_ number: Int64) -> Bool { (0..<Int64(Limits.slotCount)).contains(number) }
 
     private static let cluster = [
-        server("cluster|slots", 2, "Who serves which slots.") { _ in .ask(.cluster(.slots)) },
+        server("cluster|slots", 2, "Maps slots to nodes.") { _ in .ask(.cluster(.slots)) },
         server("cluster|shards", 2, "The groups, their slots and their nodes.") { _ in .ask(.cluster(.shards)) },
-        server("cluster|nodes", 2, "The same in lines.") { _ in .ask(.cluster(.nodes)) },
+        server("cluster|nodes", 2, "Lists the cluster's nodes.") { _ in .ask(.cluster(.nodes)) },
         server("cluster|info", 2, "Whether all slots are served.") { _ in .ask(.cluster(.info)) },
-        server("cluster|myid", 2, "What this node is called.") { _ in .ask(.cluster(.ownID)) },
+        server("cluster|myid", 2, "Returns this node's ID.") { _ in .ask(.cluster(.ownID)) },
         server("cluster|keyslot", 3, "The slot of a key.") { words throws(CommandError) in
             .say(.integer(Slot.of(try words.next())))
         },
@@ -128,8 +128,8 @@ extension Command {
     }
 
     private static let commands = [
-        server("command|count", 2, "How many there are.") { _ in .say(.integer(all.count)) },
-        server("command|list", -2, "Their names.") { words throws(CommandError) in
+        server("command|count", 2, "Returns the number of entries.") { _ in .say(.integer(all.count)) },
+        server("command|list", -2, "Lists command names.") { words throws(CommandError) in
             let names = sorted.flatMap { [$0.name] + $0.subcommands.values.map(\.name).sorted() }
             guard !words.isAtEnd else { return .say(.array(names.map { .string($0) })) }
             guard words.left == 3, try words.word() == "FILTERBY" else { throw .syntax }
@@ -140,17 +140,17 @@ extension Command {
             let found = filter == "PATTERN" ? names.filter { pattern.matches(Array($0.utf8)) } : []
             return .say(.array(found.map { .string($0) }))
         },
-        server("command|info", -2, "What clients need to know of commands.") { words throws(CommandError) in
+        server("command|info", -2, "Returns command arity, flags and key positions.") { words throws(CommandError) in
             let names = try words.names()
             let meant = names.isEmpty ? sorted : named(names)
             return .say(.array(meant.map { $0?.description ?? .null }))
         },
-        server("command|docs", -2, "What commands are for.") { words throws(CommandError) in
+        server("command|docs", -2, "Returns command summaries.") { words throws(CommandError) in
             let names = try words.names()
             let meant = names.isEmpty ? sorted : named(names).compactMap { $0 }
             return .say(.map(meant.flatMap { [.string($0.name), $0.documentation] }))
         },
-        server("command|getkeys", -4, "The keys among a command's words.") { words throws(CommandError) in
+        server("command|getkeys", -4, "Extracts the keys from a command.") { words throws(CommandError) in
             let words = words.rest()
             guard let name = words.first, var meant = all[Arguments.word(name).lowercased()] else {
                 throw CommandError("ERR Invalid command specified")
@@ -183,7 +183,7 @@ extension Arguments {
     /// Commands' names.
     fileprivate mutating func names() throws(CommandError) -> [[UInt8]] {
         guard left <= Self.namesMax else {
-            throw CommandError("ERR at most \(Self.namesMax) commands are told of at once")
+            throw CommandError("ERR at most \(Self.namesMax) command names are allowed")
         }
         return rest()
     }

@@ -61,25 +61,25 @@ extension Command {
         Command("get", 2, .one, read, "The value of a key.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .read)], value)
         },
-        Command("set", -3, .one, slowWrite, "Sets a key, if conditions hold, for ever or for a while.", make: set),
+        Command("set", -3, .one, slowWrite, "Sets a key, with optional conditions and TTL.", make: set),
         Command("setnx", 3, .one, write, "Sets a key that is absent.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .set(value: try words.next(), if: .absent))], number)
         },
-        Command("setex", 4, .one, slowWrite, "Sets a key for so many seconds.") { words throws(CommandError) in
+        Command("setex", 4, .one, slowWrite, "Sets a key with a TTL in seconds.") { words throws(CommandError) in
             try setFor(&words, unit: 1_000, "setex")
         },
-        Command("psetex", 4, .one, slowWrite, "Sets a key for so many milliseconds.") { words throws(CommandError) in
+        Command("psetex", 4, .one, slowWrite, "Sets a key with a TTL in milliseconds.") { words throws(CommandError) in
             try setFor(&words, unit: 1, "psetex")
         },
-        Command("getset", 3, .one, write, "Sets a key, and answers what it had.") { words throws(CommandError) in
+        Command("getset", 3, .one, write, "Sets a key and returns its old value.") { words throws(CommandError) in
             let key = try words.next()
             return .take([KeyStep(key, .read), KeyStep(key, .set(value: try words.next()))], afterReading)
         },
-        Command("getdel", 2, .one, write, "Deletes a key, and answers what it had.") { words throws(CommandError) in
+        Command("getdel", 2, .one, write, "Deletes a key and returns its value.") { words throws(CommandError) in
             let key = try words.next()
             return .take([KeyStep(key, .read), KeyStep(key, .delete())], value)
         },
-        Command("getex", -2, .one, write, "Answers a value, and changes when its key ends.", make: getAndLimit),
+        Command("getex", -2, .one, write, "Returns a value and changes its TTL.", make: getAndLimit),
         Command("mget", -2, .all, read, "The values of several keys.") { words throws(CommandError) in
             .take(words.rest().map { KeyStep($0, .read) }) { answers, _ in .array(answers.map { value($0) }) }
         }.scattering,
@@ -97,7 +97,7 @@ extension Command {
         Command("append", 3, .one, write, "Appends to a value.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .append(try words.next()))], number)
         },
-        Command("strlen", 2, .one, read, "Bytes of a value.") { words throws(CommandError) in
+        Command("strlen", 2, .one, read, "Returns a value's length in bytes.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .read)]) { answers, _ in
                 guard case .value(let value, _, _) = answers.first else { return .integer(0) }
                 return .integer(value.count)
@@ -105,7 +105,8 @@ extension Command {
         },
         Command("getrange", 4, .one, ["readonly"], "Part of a value.", make: range),
         Command("substr", 4, .one, ["readonly"], "Part of a value; the old name of GETRANGE.", make: range),
-        Command("setrange", 4, .one, slowWrite, "Writes into a value from a byte on.") { words throws(CommandError) in
+        Command("setrange", 4, .one, slowWrite, "Overwrites part of a value at an offset.") {
+            words throws(CommandError) in
             let (key, place, value) = (try words.next(), try words.integer(), try words.next())
             guard place >= 0 else { throw CommandError("ERR offset is out of range") }
             return .take([KeyStep(key, .overwrite(from: Int(place), value))], number)
@@ -116,13 +117,13 @@ extension Command {
         Command("incr", 2, .one, write, "Adds 1 to a number.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .add(1))], number)
         },
-        Command("decr", 2, .one, write, "Takes 1 from a number.") { words throws(CommandError) in
+        Command("decr", 2, .one, write, "Subtracts 1 from a number.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .add(-1))], number)
         },
         Command("incrby", 3, .one, write, "Adds to a number.") { words throws(CommandError) in
             .take([KeyStep(try words.next(), .add(try words.integer()))], number)
         },
-        Command("decrby", 3, .one, write, "Takes from a number.") { words throws(CommandError) in
+        Command("decrby", 3, .one, write, "Subtracts from a number.") { words throws(CommandError) in
             let (key, amount) = (try words.next(), try words.integer())
             guard amount != .min else { throw CommandError("ERR decrement would overflow") }
             return .take([KeyStep(key, .add(-amount))], number)

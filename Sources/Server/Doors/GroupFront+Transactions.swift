@@ -108,8 +108,10 @@ extension GroupFront {
                 .failure(
                     KvError(
                         .invalidArgument,
-                        "the transaction has \(command.count) bytes, with what is watched; at most "
-                            + "\(Limits.requestBytesMax) are taken")))
+                        """
+                        the transaction has \(command.count) bytes, including watched keys; the limit is \
+                        \(Limits.requestBytesMax)
+                        """)))
             return true
         }
         // Looked at once: writers that begin to be slowed in this moment are so from the next write on.
@@ -136,7 +138,7 @@ extension GroupFront {
                 }
             }
             if place == .none {
-                finish(.failure(KvError(.busy, "too many requests wait", retryAfterMilliseconds: 20)))
+                finish(.failure(KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 20)))
             }
             return place != .waits
         }
@@ -182,11 +184,12 @@ extension GroupFront {
                 .failure(
                     KvError(
                         .answerForgotten,
-                        "the transaction was executed; what it answered was too long to be kept for a retry")))
+                        "the transaction was executed, but its result was too large to keep for a retry")))
         case .applied(_, .refused(let refusal)): refuse(refusal, finish)
-        case .applied: finish(.failure(KvError(.internal, "the log answered another question")))
+        case .applied: finish(.failure(KvError(.internal, "the state machine returned an unexpected result type")))
         case .notLeader: finish(.failure(node.notLeader()))
-        case .busy: finish(.failure(KvError(.busy, "too many requests wait", retryAfterMilliseconds: 10)))
+        case .busy:
+            finish(.failure(KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)))
         case .unknown:
             finish(.failure(KvError(.outcomeUnknown, "leadership was lost before the transaction was answered")))
         }

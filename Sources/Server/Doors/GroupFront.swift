@@ -11,7 +11,8 @@ final class GroupFront: KvHandler {
     /// Bytes of pairs in one page of a scan.
     private static let pageBytesMax = 1 << 20
     private static let pagePairsMax = 1_000
-    private static let anotherCluster = KvError(.unavailable, "this node is of another cluster than was meant")
+    private static let anotherCluster = KvError(
+        .unavailable, "this node belongs to another cluster; check the endpoints")
     let node: Node<GroupMachine>
     let source: MoveSource
     let target: MoveTarget
@@ -229,14 +230,15 @@ final class GroupFront: KvHandler {
     }
 
     static let noSpace = KvError(
-        .noSpace, "the leader's disk is nearly full: deletes are taken, new values are not; make room on it")
+        .noSpace, "the leader's disk is nearly full and accepts only deletes; free disk space")
 
     static func tooFast(_ shard: ShardID) -> KvError {
         KvError(
-            .busy, "shard \(shard) is moving, and is written faster than it is copied", retryAfterMilliseconds: 10)
+            .busy, "shard \(shard) is migrating and is written faster than it is copied; retry later",
+            retryAfterMilliseconds: 10)
     }
 
-    static let crowded = KvError(.busy, "too many answers wait for this client", retryAfterMilliseconds: 20)
+    static let crowded = KvError(.busy, "too many unread responses for this client", retryAfterMilliseconds: 20)
 
     static func invalid(key: [UInt8]) -> KvError? {
         do throws(KeyspaceError) { try Limits.check(key: key) } catch {
@@ -264,9 +266,9 @@ final class GroupFront: KvHandler {
         case .applied(_, .key(let reply)): .said(KvResponse(id: id, .written(reply)))
         case .applied(_, .refused(let refusal)): self.refused(id, refusal)
         case .applied(_, .stepped): .said(KvResponse(id: id, .written(.put)))
-        case .applied: refused(KvError(.internal, "the log answered another question"))
+        case .applied: refused(KvError(.internal, "the state machine returned an unexpected result type"))
         case .notLeader: refused(node.notLeader())
-        case .busy: refused(KvError(.busy, "too many requests wait", retryAfterMilliseconds: 10))
+        case .busy: refused(KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 10))
         case .unknown:
             refused(
                 KvError(
@@ -297,12 +299,14 @@ final class GroupFront: KvHandler {
                 config: newestConfig.withLock { $0 }, retryAfterMilliseconds: 20, owner: source.owner(of: shard))
         case .frozen(let shard): error(.open, of: shard.shard)
         case .sessionExpired(let logTime):
-            KvError(.sessionExpired, "the session is over by the group's time; begin a new one", logTime: logTime)
+            KvError(.sessionExpired, "the session has expired by the group's clock; open a new one", logTime: logTime)
         case .sessionTooLong(let logTime):
             KvError(
                 .sessionExpired,
-                "a session ends at most \(SessionLimits.lifetimeMax / 3_600_000) hours ahead of the group's time; begin one "
-                    + "that ends earlier", logTime: logTime)
+                """
+                a session must expire within \(SessionLimits.lifetimeMax / 3_600_000) hours by the group's clock; \
+                open a shorter one
+                """, logTime: logTime)
         case .busy(let why): KvError(.busy, why, retryAfterMilliseconds: 50)
         case .invalid(let why): KvError(.invalidArgument, why)
         }
@@ -318,13 +322,13 @@ final class GroupFront: KvHandler {
         guard case .corruption = error, let voters = node.host?.status.membership.voters.count, voters > 1 else {
             return KvError(.internal, error.description)
         }
-        return KvError(.unavailable, "\(error); another replica is to answer", retryAfterMilliseconds: 50)
+        return KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
     }
 
     func readFailure(_ result: ReadResult) -> KvError {
         switch result {
         case .notLeader: node.notLeader()
-        case .busy, .ready: KvError(.busy, "too many requests wait", retryAfterMilliseconds: 10)
+        case .busy, .ready: KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)
         case .failed(let error): KvError(.internal, error.description)
         }
     }

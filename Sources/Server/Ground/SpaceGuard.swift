@@ -105,10 +105,10 @@ package final class SpaceGuard: Sendable {
         guard short.exchange(isShort, ordering: .relaxed) != isShort else { return }
         if isShort {
             log.error(
-                "the disk of \(directory.path) is nearly full; new values are refused, deletes are taken. Make room there"
+                "the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed"
             )
         } else {
-            log.info("there is room again in \(directory.path)")
+            log.info("disk space is available again in \(directory.path)")
         }
     }
 }

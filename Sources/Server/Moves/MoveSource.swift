@@ -34,7 +34,7 @@ final class MoveSource: Sendable {
     /// Behind the freeze, where another question would take longer.
     private static let lastChangesBytesMax = 1 << 20
 
-    private static let confusion = KvError(.internal, "the answer was of another question")
+    private static let confusion = KvError(.internal, "unexpected response type")
 
     func prepare(_ shard: ShardEpoch, for target: GroupID, _ pace: CopyPace) async throws -> PreparedShard {
         guard case .prepared(let prepared) = try await answer(.prepare(shard, for: target, pace)) else {
@@ -139,7 +139,7 @@ final class MoveSource: Sendable {
     }
 
     private static func notMoving(_ shard: ShardEpoch) -> KvError {
-        KvError(.failedPrecondition, "shard \(shard.shard) is not on the move under epoch \(shard.epoch)")
+        KvError(.failedPrecondition, "shard \(shard.shard) is not migrating under epoch \(shard.epoch)")
     }
 
     private func answer(_ question: SourceQuestion) async throws -> Answer {
@@ -195,7 +195,7 @@ final class MoveSource: Sendable {
         switch try await node.propose(command.encoded) {
         case .stepped: return .stepped
         case .outOfStep(let why): return .outOfStep(why)
-        default: throw KvError(.internal, "the log answered another question")
+        default: throw KvError(.internal, "the state machine returned an unexpected result type")
         }
     }
 
@@ -242,7 +242,7 @@ final class MoveSource: Sendable {
         let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
         let format = wanted() ?? ChunkFormat.portable
         let watched = WatchedSnapshot(snapshot) { [self] (slice) throws(EngineError) in
-            guard wanted() == format else { throw .unsupported("\(format), which not all receivers know") }
+            guard wanted() == format else { throw .unsupported("\(format), which not all receivers support") }
             guard node.space.hasRoom else { throw .noSpace(place: directory) }
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
             if isServed, pace.servesOnlyLeaving {

@@ -110,7 +110,7 @@ final class MoveTarget: Sendable {
             switch call.changed(sent.page) {
             case .take(let page, let copy): return try await take(page, into: copy, call, host)
             case .refused(let error): last = error
-            default: throw KvError(.internal, "a page was answered with another step")
+            default: throw KvError(.internal, "unexpected step after a page of changes")
             }
         }
         throw last
@@ -152,7 +152,7 @@ final class MoveTarget: Sendable {
                 first = first ?? obstacle
             }
         }
-        throw first ?? MoveObstacle(text: "nobody has shard \(shard.shard)")
+        throw first ?? MoveObstacle(text: "no node has shard \(shard.shard)")
     }
 
     /// Has the files of a frozen shard ready for members that are away, if that can be done (decision 0046).
@@ -168,18 +168,18 @@ final class MoveTarget: Sendable {
             let (files, _) = try await fetch(
                 order.shard, isWhole: true, from: [source], formats: [ChunkFormat.portable], into: directory)
             guard order.isAll(files.manifests.first?.contentHash) else {
-                throw MoveObstacle(text: "what came isn't what was frozen")
+                throw MoveObstacle(text: "the received data differs from the frozen shard")
             }
             let free = node.directory.freeBytes ?? .max
             isKept = node.exports.keep(order.shard, files, at: directory, in: staging, for: members, free: free)
             guard isKept else { throw Self.tooMuchKept }
-            node.log.info("keeps the files of shard \(order.shard.shard) for members that are away")
+            node.log.info("keeping the files of shard \(order.shard.shard) for unreachable members")
         } catch {
             node.log.info("members that lack shard \(order.shard.shard) will need a snapshot: \(reason(of: error))")
         }
     }
 
-    private static let tooMuchKept = MoveObstacle(text: "too much is kept for the room that is left")
+    private static let tooMuchKept = MoveObstacle(text: "not enough free space to keep more exports")
 
     /// Bytes of a shard that is served here, as the engine estimates them.
     private func size(of shard: ShardID) async throws -> UInt64 {
@@ -212,7 +212,7 @@ final class MoveTarget: Sendable {
             into: directory, progress)
         isFetched = true
         guard let through = fetched.header.withUnsafeBytes({ bigEndianNumber($0) }) else {
-            throw MoveObstacle(text: "group \(holder) doesn't say as of when its copy is")
+            throw MoveObstacle(text: "group \(holder) sent an export without a log index")
         }
         let (node, name, manifest) = (node, StagedShard.name(order.shard), fetched.manifests.first)
         defer { withExtendedLifetime(fetched.room) {} }
@@ -265,7 +265,7 @@ final class MoveTarget: Sendable {
 
     /// Every file was what was sent, and yet the shard isn't: a disk or an engine lies.
     private func alarming(_ refusal: KvError) -> KvError {
-        node.log.critical("\(refusal.message); the copy is thrown away, and the source keeps its own")
+        node.log.critical("\(refusal.message); the copy is discarded, and the source keeps its data")
         return refusal
     }
 

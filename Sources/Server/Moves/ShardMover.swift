@@ -144,7 +144,7 @@ final class ShardMover: Sendable {
         switch try await node.propose(command.encoded) {
         case .stepped: return .done
         case .outOfStep(let why): return .failed(.init(why, isForGood: true))
-        default: throw MoveObstacle(text: "the log answered another question")
+        default: throw MoveObstacle(text: "the state machine returned an unexpected result type")
         }
     }
 

@@ -25,7 +25,7 @@ extension Node {
         switch result {
         case .applied(_, let reply): return reply
         case .notLeader: throw notLeader()
-        case .busy: throw KvError(.busy, "too many requests wait", retryAfterMilliseconds: 20)
+        case .busy: throw KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 20)
         case .unknown:
             throw KvError(.outcomeUnknown, "leadership was lost before the request was answered")
         }
@@ -46,7 +46,7 @@ extension Node {
                 case .notLeader: continuation.resume(throwing: self.notLeader())
                 case .busy:
                     continuation.resume(
-                        throwing: KvError(.busy, "too many requests wait", retryAfterMilliseconds: 20))
+                        throwing: KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 20))
                 case .failed(let error):
                     continuation.resume(throwing: KvError(.internal, error.description))
                 }
@@ -78,7 +78,7 @@ extension Node {
             return KvError(
                 .noLeader, "\(options.role) \(options.gid) has no leader", retryAfterMilliseconds: 50)
         }
-        return KvError(.notLeader, "node \(options.id) doesn't lead", leader: leader)
+        return KvError(.notLeader, "node \(options.id) is not the leader", leader: leader)
     }
 
     func unavailable() -> KvError {

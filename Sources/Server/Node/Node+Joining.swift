@@ -29,7 +29,7 @@ extension Node {
                 throw KvError(.failedPrecondition, "the node at \(address) belongs to another cluster")
             }
             if let other = lives.updateValue(address, forKey: found.answer.incarnation) {
-                throw KvError(.failedPrecondition, "\(other) and \(address) are one and the same node")
+                throw KvError(.failedPrecondition, "\(other) and \(address) are the same node")
             }
         }
     }
@@ -68,8 +68,10 @@ extension Node {
         guard !present.isEmpty else { return }
         throw KvError(
             .failedPrecondition,
-            "group \(gid) isn't lost: it answers at \(present.sorted().joined(separator: ", ")); \(remedy); if it is to count as "
-                + "lost all the same, stop the group's nodes first")
+            """
+            group \(gid) isn't lost: it answers at \(present.sorted().joined(separator: ", ")); \(remedy); to \
+            declare it lost anyway, stop the group's nodes first
+            """)
     }
 
     private func identify(_ address: String, of gid: GroupID) async -> Identified? {

@@ -49,7 +49,10 @@ extension Node {
             guard found == host.status.membership[target]?.incarnation else {
                 throw KvError(
                     .failedPrecondition,
-                    "the node at \(address) has another disk than member \(id); use replace if the disk was lost")
+                    """
+                    the node at \(address) does not have the data directory of member \(id); use replace if the \
+                    disk was lost
+                    """)
             }
             arriving = found
             wanted = address
@@ -87,7 +90,7 @@ extension Node {
             }
             guard host.status.role == .leader || arriving == nil else {
                 throw KvError(
-                    .outcomeUnknown, "leadership was lost before the change was carried out; see `member list`")
+                    .outcomeUnknown, "leadership was lost before the change was applied; see `member list`")
             }
         }
         try Task.checkCancellation()
@@ -105,8 +108,10 @@ extension Node {
         let silent = left.filter { !replica.live.contains($0) }.map { "\($0)" }.joined(separator: ", ")
         throw KvError(
             .failedPrecondition,
-            "without member \(id) \(left.count) would be left, of which \(silent) doesn't answer: no quorum, and the group "
-                + "would stand still for good; start or replace that one first, or say --force")
+            """
+            removing member \(id) leaves \(left.count) members, of which \(silent) doesn't answer: the group \
+            would have no quorum; start or replace that member first, or use --force
+            """)
     }
 
     /// Which committed entry can't be applied here for want of a shard; 0: none.
@@ -132,8 +137,10 @@ extension Node {
         let names = missing.map { "\($0)" }.joined(separator: ", ")
         throw KvError(
             .failedPrecondition,
-            "member \(names) lacks a shard that this group has taken over at entry \(blockedAt[first] ?? 0), and until it has "
-                + "fetched it no quorum would agree to a change: the group would take no writes; see its log, and try again"
+            """
+            member \(names) lacks a shard activated at entry \(blockedAt[first] ?? 0), so a membership change \
+            would block writes; check its log, and retry after it has fetched the shard
+            """
         )
     }
 
@@ -151,8 +158,10 @@ extension Node {
         guard answer.id == id else {
             throw KvError(
                 .failedPrecondition,
-                "node \(answer.id) answers at \(address), not node \(id); give the number with which "
-                    + "the node was started"
+                """
+                node \(answer.id) answers at \(address), not node \(id); give the --id that the node was started \
+                with
+                """
             )
         }
         // What it has may be from a time that this group knows nothing of: it was thrown out by force, or the group was restored.
@@ -161,14 +170,16 @@ extension Node {
         // A change that the last leader has begun may have made it a member.
         guard !answer.wasMember || status?.hasCommittedInTerm == true && status?.applied == status?.commit else {
             throw KvError(
-                .busy, "this node has just begun to lead and doesn't know all members yet; try again",
+                .busy, "the leader was just elected and has not contacted all members yet; try again",
                 retryAfterMilliseconds: 200)
         }
         if answer.wasMember, !membership.members.contains(where: { $0.incarnation == answer.answer.incarnation }) {
             throw KvError(
                 .failedPrecondition,
-                "the directory of the node at \(address) was a member's before, and may have what this group never had; stop the "
-                    + "node, start it on an empty directory, and repeat the command")
+                """
+                the node at \(address) has a former member's directory; stop the node, start it on an empty \
+                directory, and repeat the command
+                """)
         }
         return answer.answer.incarnation
     }

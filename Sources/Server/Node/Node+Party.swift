@@ -10,14 +10,20 @@ extension Node {
         guard party.clusterID == clusterID, !clusterID.isEmpty, party.gid == options.gid else {
             throw KvError(
                 .failedPrecondition,
-                "\(options.address) is a node of \(options.role) \(options.gid) of another cluster or group than was meant"
+                """
+                \(options.address) is a node of \(options.role) \(options.gid), but the request is for another \
+                cluster or group
+                """
             )
         }
         let own = groupIdentity
         guard party.identity.isEmpty || own.isEmpty || party.identity == own else {
             throw KvError(
                 .failedPrecondition,
-                "\(options.role) \(options.gid) was founded anew since the asker's map was made: what it had is gone")
+                """
+                \(options.role) \(options.gid) was re-bootstrapped after the caller's shard map was made; its \
+                data is lost
+                """)
         }
     }
 }

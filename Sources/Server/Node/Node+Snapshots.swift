@@ -25,7 +25,7 @@ extension Node: ReplicaTransport {
                     to: member, of: options.gid, clusterID: clusterID, term: host?.status.term ?? 0,
                     from: options.address)
                 if let refusal {
-                    log.info("node \(member.id) doesn't take a snapshot: \(refusal)")
+                    log.info("node \(member.id) refused a snapshot: \(refusal)")
                     // Refused, for example while another snapshot arrives there: not again at once.
                     try? await Task.sleep(for: .seconds(1))
                 }
@@ -168,7 +168,10 @@ extension Node: ReplicaTransport {
                 exports.removeKept()
                 throw KvError(
                     .noSpace,
-                    "\(what) takes about \(needed >> 20) MiB on its disk until it has been read, and \(room >> 20) MiB may be used"
+                    """
+                    \(what) needs about \(needed >> 20) MiB of temporary disk space on the node, but only \
+                    \(room >> 20) MiB are available
+                    """
                 )
             }
             return ((), needed)

@@ -236,7 +236,7 @@ final class Node<Machine: StateMachine>: Sendable {
         case .handOver: host?.handOver()
         case .dismissWaiters: host?.dismissWaiters()
         case .close: close()
-        case .askController, .ask, .endListening: invariantFailure("\(step) is carried out by whoever waits for it")
+        case .askController, .ask, .endListening: invariantFailure("\(step) must be executed by its caller")
         }
     }
 
@@ -306,7 +306,7 @@ final class Node<Machine: StateMachine>: Sendable {
             return found.id == member.id && !found.isShortOfSpace
         }
         guard let successor else { return }
-        log.info("node \(successor.id) has room on its disk, this one has none left: it is to lead")
+        log.info("this node's disk is full; transferring leadership to node \(successor.id)")
         host.transferLeadership(to: successor.id)
     }
 
@@ -340,7 +340,7 @@ final class Node<Machine: StateMachine>: Sendable {
             metrics.led(by: leader)
             state.withLock { $0.wake }?.yield(.roleChanged)
             log.info("\(role) in term \(term)", metadata: ["leader": "\(leader.map { "\($0)" } ?? "none")"])
-        case .resigned(let reason): log.warning("gives its office as leader up: \(reason.words)")
+        case .resigned(let reason): log.warning("stepping down as leader: \(reason.words)")
         case .termBegan: break
         case .snapshotSending(let peer, let position): log.info("sending a snapshot at \(position) to node \(peer)")
         case .snapshotInstalled(let position):
@@ -351,21 +351,24 @@ final class Node<Machine: StateMachine>: Sendable {
                 "members: \(membership.members.map { "\($0.id) \($0.address) \($0.standing)" }.joined(separator: "; "))"
             )
             tell(state.withLock { $0.core.observe(membership) })
-        case .waits(let name?): log.warning("applies nothing more until \(name) is here; fetching it")
-        case .waits(nil): log.info("goes on applying")
+        case .waits(let name?): log.warning("apply is paused until \(name) is fetched")
+        case .waits(nil): log.info("apply resumed")
         case .synced(let nanoseconds): metrics.diskSync.record(nanoseconds)
         case .noSpace(let place):
-            log.error("no space left: \(place); writes wait until there is room")
+            log.error("no space left: \(place); writes wait until space is freed")
             space.noteFull()
         case .damaged(let error):
-            log.critical("\(error); replace this member once the group is whole: `flotilla group member replace`")
+            log.critical("\(error); replace this member once the others are healthy: `flotilla group member replace`")
         case .clockJumped(let ahead):
             if ahead > 0 {
                 log.error(
-                    "this machine's clock has jumped ahead by \(ahead / 1000) s; sessions and holds go by the clocks of the group's majority, and by this one only as it is followed slowly: set it right"
+                    """
+                    this machine's clock has jumped ahead by \(ahead / 1000) s; correct the system time (sessions \
+                    and migration holds follow the majority's clocks)
+                    """
                 )
             } else {
-                log.info("this machine's clock is what it should be again")
+                log.info("this machine's clock is back to normal")
             }
         case .failed(let error):
             log.critical("the replica has stopped: \(error)")
@@ -500,10 +503,10 @@ final class Node<Machine: StateMachine>: Sendable {
 extension RaftCore.Resignation {
     fileprivate var words: String {
         switch self {
-        case .nobodyAnswers: "no majority of the members has answered for an election timeout"
-        case .diskStands: "its disk has finished no write for too long"
-        case .isBlocked: "what the next entry of its log needs isn't here yet"
-        case .isRemoved: "it is a member no more"
+        case .nobodyAnswers: "no quorum responded within an election timeout"
+        case .diskStands: "its disk has stalled"
+        case .isBlocked: "the next log entry needs staged data that is missing"
+        case .isRemoved: "it was removed from the group"
         }
     }
 }

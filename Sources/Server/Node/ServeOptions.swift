@@ -137,7 +137,7 @@ extension ServeOptions {
         if let given = moveRateMebibytes, !Self.moveRateRange.contains(given) {
             let range = Self.moveRateRange
             throw ServeError(
-                "--move-rate \(given): give MiB a second, \(range.lowerBound) to \(range.upperBound)", exitCode: 64)
+                "--move-rate \(given): give MiB per second, \(range.lowerBound) to \(range.upperBound)", exitCode: 64)
         }
         if !Self.moveTimeoutRange.contains(moveTimeoutSeconds) {
             throw ServeError(
@@ -150,7 +150,7 @@ extension ServeOptions {
         }
         guard endpoint.isIPv4 else {
             throw ServeError(
-                "\"\(endpoint.host)\" is a name, and the node must know which address to listen on; give --listen IP:PORT",
+                "\"\(endpoint.host)\" is a name, not an IPv4 address to bind to; give --listen IP:PORT",
                 exitCode: 64)
         }
         return endpoint

@@ -65,7 +65,7 @@ final class ExportDesk: Sendable {
                     return Task { offer }
                 }
             }
-            throw KvError(.internal, "an export is known, and isn't there")
+            throw KvError(.internal, "a registered export is missing")
         }
         return try await task.value
     }

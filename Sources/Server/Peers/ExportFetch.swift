@@ -170,7 +170,7 @@ final class ExportFetch: Sendable {
                 post.yield(.probed(await liveness.isAlive(endpoint), address: address))
             }
         case .close(let address, let export): close(export, at: address)
-        case .arrange, .done, .failed: invariantFailure("\(step) is carried out by the fetch itself")
+        case .arrange, .done, .failed: invariantFailure("\(step) must be executed by the fetch")
         }
     }
 

@@ -60,7 +60,7 @@ struct PeerCalls: Sendable {
         request.incarnation = Data(incarnation.bytes)
         let response = try await peer.identify(request, options: .flotilla(timeout: .seconds(1)))
         guard let found = Incarnation(bytes: response.incarnation.array) else {
-            throw KvError(.internal, "the node at \(address) doesn't say which life it is in")
+            throw KvError(.internal, "the node at \(address) did not report its incarnation")
         }
         let record = response.bootstrap.isEmpty ? nil : try? BootstrapRecord(encoded: response.bootstrap.array)
         return Identified(
@@ -210,7 +210,7 @@ struct PeerCalls: Sendable {
         request.fromIdentity = Data(order.source.identity)
         request.addresses = order.addresses
         switch order.goal {
-        case .kept: throw KvError(.internal, "a member asks for what is kept by itself")
+        case .kept: throw KvError(.internal, "a member requested its own retained export")
         case .through(let index): request.through = index
         case .all(let hashes):
             request.userHash = hashes.user.description
@@ -229,7 +229,9 @@ struct PeerCalls: Sendable {
         let answer = try await liveness.whileAlive(endpoint) { [request] in
             try await peer(at: member.address).stageShard(request, options: .flotilla())
         }
-        guard answer.incarnation.array == member.incarnation.bytes else { throw MoveObstacle(text: "another life") }
+        guard answer.incarnation.array == member.incarnation.bytes else {
+            throw MoveObstacle(text: "another incarnation")
+        }
         return answer.activated
     }
 

@@ -55,7 +55,7 @@ final class PeerLinks: Sendable {
     private func run(_ address: String, _ speaker: RaftSpeaker) async {
         guard let endpoint = Address(toCall: address) else {
             log.error(
-                "a member has the address \"\(address)\", which is none: it can't be called; an address is HOST:PORT")
+                "a member has the invalid address \"\(address)\"; an address is HOST:PORT")
             return
         }
         var pause = Self.pauseMin

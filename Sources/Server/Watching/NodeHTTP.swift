@@ -28,12 +28,12 @@ package struct NodeHTTP: Sendable {
     package func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
         let paths = ["/metrics", "/healthz", "/readyz"]
         guard paths.contains(question.path) else {
-            return .text(404, "there is nothing here; ask for \(paths.joined(separator: ", "))\n")
+            return .text(404, "not found; available paths: \(paths.joined(separator: ", "))\n")
         }
         guard question.method == "GET" else {
             return HTTPAnswer(
                 405, type: "text/plain; charset=utf-8", headers: [("Allow", "GET, HEAD")],
-                body: .bytes(Array("only GET and HEAD are answered here\n".utf8)))
+                body: .bytes(Array("only GET and HEAD are allowed\n".utf8)))
         }
         if question.path == "/healthz" {
             guard let failure = failure() else { return .text(200, "ok\n") }

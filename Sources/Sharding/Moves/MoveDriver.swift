@@ -159,7 +159,7 @@ public struct MoveDriver: Sendable {
     public mutating func effects(now: Milliseconds) -> Effects {
         while let move = cutShort.popLast() { tries.wasCutShort(move, patience: patience, now: now) }
         for id in asked.filter({ $0.value.until <= now }).keys.sorted() {
-            heard(.failed(MoveAnswer.Failure("no answer in time")), to: id, now: now)
+            heard(.failed(MoveAnswer.Failure("the request timed out")), to: id, now: now)
         }
         follow(now)
         bringMissing(now)

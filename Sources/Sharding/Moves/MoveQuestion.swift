@@ -124,7 +124,7 @@ public enum MoveAnswer: Sendable, Equatable {
     /// The failure that an answer is when it isn't the one that was asked for.
     var failure: Failure {
         if case .failed(let failure) = self { return failure }
-        return Failure("the answer was of another question")
+        return Failure("unexpected response type")
     }
 }
 
@@ -165,33 +165,56 @@ public enum MoveNote: Sendable, Equatable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .bringing(let shard, let gid): "bringing shard \(shard.shard) from group \(gid)"
+        case .bringing(let shard, let gid): "migrating shard \(shard.shard) from group \(gid)"
         case .freezing(let shard, let gid, let bytes):
-            "shard \(shard.shard) is copied, and is to be frozen in group \(gid) with \(bytes) bytes to follow"
+            "shard \(shard.shard) is copied; freezing it in group \(gid) with \(bytes) bytes to follow"
         case .passesOffice(let shard, let successor):
-            "a majority has copied shard \(shard.shard), and this node hasn't: node \(successor) is to lead"
+            """
+            a majority has copied shard \(shard.shard), but this node has not; transferring leadership to node \
+            \(successor)
+            """
         case .isAllHere(let shard):
-            "the source of shard \(shard.shard) is away, and all that it has frozen is here: the move goes on without it"
-        case .arrived(let shard, _, let hashes, let times): "shard \(shard.shard) is here: \(hashes.user); ms: \(times)"
-        case .waits(let shard, let gid, let why): "move of shard \(shard.shard) from group \(gid) waits: \(why)"
+            "the source of shard \(shard.shard) is unreachable, but all frozen data is here; continuing the migration"
+        case .arrived(let shard, _, let hashes, let times):
+            "shard \(shard.shard) is activated: \(hashes.user); ms: \(times)"
+        case .waits(let shard, let gid, let why):
+            "migration of shard \(shard.shard) from group \(gid) is waiting: \(why)"
         case .comesNoFurther(let shard, let gid):
-            "the move of shard \(shard.shard) from group \(gid) has come no further for too long, and is ended"
+            """
+            the migration of shard \(shard.shard) from group \(gid) made no progress within --move-timeout and is \
+            aborted
+            """
         case .copyDiffers(let shard, let gid):
-            "copies of shard \(shard.shard) aren't what group \(gid) has sent: the move is aborted, and the shard stays there; look at both groups' directories with `snapshot verify`"
+            """
+            copies of shard \(shard.shard) differ from the export of group \(gid); the migration is aborted; \
+            check both groups' directories with `snapshot verify`
+            """
         case .nobodyTakes(let shard, let gid):
             "group \(gid) has had no leader for too long: shard \(shard.shard) stays here"
         case .mapNames(let addresses): "the shard map now names \(addresses.joined(separator: ", "))"
-        case .addressesRefused(let why): "the controller doesn't take this group's addresses: \(why)"
+        case .addressesRefused(let why): "the controller refused this group's addresses: \(why)"
         case .foreignControllers(let theirs, let own):
-            "the controllers answer for cluster \(theirs.hexadecimal), and this node belongs to \(own.hexadecimal); start it with the right ones"
+            """
+            the controllers belong to cluster \(theirs.hexadecimal), but this node belongs to \(own.hexadecimal); \
+            correct --controllers
+            """
         case .overruled(let shard, let gid):
-            "group \(gid) serves shard \(shard.shard) under epoch \(shard.epoch), and this group knows nothing of the move: it was recovered by force; the shard is frozen here"
+            """
+            group \(gid) serves shard \(shard.shard) under epoch \(shard.epoch), but this group has no record of \
+            the migration after being recovered by force; the shard is frozen here
+            """
         case .goneFromHere(let shard):
-            "the map gives shard \(shard.shard) back to this group under epoch \(shard.epoch), and its copy here was removed when its target had taken it over: nobody serves it; restore the cluster from a backup"
+            """
+            the map returns shard \(shard.shard) to this group under epoch \(shard.epoch), but the local copy was \
+            deleted after a migration; the shard is unavailable; restore the cluster from a backup
+            """
         case .beginsEmpty(let shard):
-            "shard \(shard.shard) begins here with nothing in it under epoch \(shard.epoch): the copy here was removed when another group had taken it over, and that one was declared lost; `snapshot restore --into` brings keys back from a backup"
+            """
+            shard \(shard.shard) starts empty under epoch \(shard.epoch): it had migrated to a group that was \
+            declared lost; restore its keys with `snapshot restore --into`
+            """
         case .notAtSource(let shard, let gid, let why):
-            "shard \(shard.shard) can't be had from group \(gid): \(why)"
+            "can't fetch shard \(shard.shard) from group \(gid): \(why)"
         case .noSnapshot(let member, let why): "no snapshot from node \(member): \(why)"
         }
     }

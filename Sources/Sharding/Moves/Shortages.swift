@@ -19,6 +19,6 @@ public struct Shortages: Sendable {
     /// Why not to ask for it; `nil`: it may fit.
     public func obstacle(to what: ExportQuestion, room: UInt64, now: Milliseconds) -> String? {
         known.first { $0.what == what && $0.until > now && $0.bytes > room }
-            .map { "it took \($0.bytes >> 20) MiB when it was last offered, and \(room >> 20) MiB are free" }
+            .map { "the last export needed \($0.bytes >> 20) MiB, and \(room >> 20) MiB are free" }
     }
 }

@@ -157,7 +157,7 @@ public struct SourceCall: Sendable {
                 return .refused(
                     KvError(
                         .busy,
-                        "this leader of the source doesn't know shard \(shard.shard) yet: prepare it again",
+                        "the source's leader has not prepared shard \(shard.shard); prepare it again",
                         retryAfterMilliseconds: 20), alarm: nil)
             }
             phase = .freezing(after: index)
@@ -194,7 +194,7 @@ public struct SourceCall: Sendable {
             guard let own = sight.hashes, case .frozen(_, shard.epoch)? = sight.record?.state else { return notFrozen }
             guard own == theirs || plant == .collectsUncompared else {
                 let sentence =
-                    "shard \(shard.shard) has other contents here than at the target; both copies are kept"
+                    "shard \(shard.shard) differs between source and target; both copies are kept"
                 return .refused(
                     KvError(.failedPrecondition, sentence),
                     alarm:
@@ -205,7 +205,7 @@ public struct SourceCall: Sendable {
         case (.removing, .stepped), (.thawing, .stepped):
             desk.forget(shard)
             return .done
-        default: return .refused(KvError(.internal, "the answer was of another question"), alarm: nil)
+        default: return .refused(KvError(.internal, "unexpected response type"), alarm: nil)
         }
     }
 
@@ -216,7 +216,7 @@ public struct SourceCall: Sendable {
 
     private var notMoving: Step {
         .refused(
-            KvError(.failedPrecondition, "shard \(shard.shard) is not on the move under epoch \(shard.epoch)"),
+            KvError(.failedPrecondition, "shard \(shard.shard) is not migrating under epoch \(shard.epoch)"),
             alarm: nil)
     }
 }

@@ -75,7 +75,10 @@ public struct StageCall: Sendable {
                 return .discard(
                     KvError(
                         .failedPrecondition,
-                        "shard \(shard.shard) reads as \(staged.hashes.user) here, which isn't what was frozen"))
+                        """
+                        shard \(shard.shard) has content hash \(staged.hashes.user) here, which differs from the \
+                        frozen shard
+                        """))
             }
             guard takeTurn(&desk) else { return isBeingFetched }
             copy = staged
@@ -98,13 +101,13 @@ public struct StageCall: Sendable {
 
     /// A source has answered. One that doesn't get further than this copy is as good as one that doesn't answer.
     public mutating func changed(_ page: ShardChanges) -> Step {
-        guard let copy else { return .refused(KvError(.internal, "nobody has asked for changes")) }
+        guard let copy else { return .refused(KvError(.internal, "unexpected page of changes")) }
         if page.isAll, page.isFrozen {
             isComplete = true
         } else if page.through <= copy.through {
             return .refused(
                 KvError(
-                    .unavailable, "group \(order.source.gid) has no more of shard \(shard.shard) yet",
+                    .unavailable, "group \(order.source.gid) has no further changes of shard \(shard.shard) yet",
                     retryAfterMilliseconds: 20))
         }
         return .take(page, into: copy)
@@ -151,7 +154,7 @@ public struct StageCall: Sendable {
     public func refusal(of page: ShardChanges, checksum: ContentHash) -> KvError? {
         guard page.checksum(of: shard, after: copy?.through ?? 0) != checksum else { return nil }
         return KvError(
-            .unavailable, "changes of shard \(shard.shard) from group \(order.source.gid) were damaged on their way",
+            .unavailable, "changes of shard \(shard.shard) from group \(order.source.gid) were damaged in transit",
             retryAfterMilliseconds: 20)
     }
 }

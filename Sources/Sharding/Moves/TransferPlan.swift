@@ -218,7 +218,10 @@ public struct TransferPlan: Sendable {
         roomNeeded = neededHere == .max ? .max : neededHere - copied
         guard roomNeeded <= room, roomNeeded < .max else {
             let sentence =
-                "\(needed >> 20) MiB are to come, which takes \(roomNeeded >> 20) MiB, and \(room >> 20) MiB are free"
+                """
+                a transfer of \(needed >> 20) MiB needs \(roomNeeded >> 20) MiB of disk space, and \(room >> 20) \
+                MiB are free
+                """
             (roomNeeded, roomLacked) = (0, min(roomNeeded, roomLacked ?? .max))
             // Another engine's files may be taken as they are. Where not even these fit, the others would export in vain.
             let isHopeless = needed > room || needed == .max
@@ -258,7 +261,8 @@ public struct TransferPlan: Sendable {
             forget(part.place)
             return giveUp("it sent more than \(part.bytes) bytes of \(part.place.name)", now)
         }
-        return present == part.bytes ? proceed(now) : retry("\(present) of \(part.bytes) bytes of it came", part, now)
+        return present == part.bytes
+            ? proceed(now) : retry("received only \(present) of \(part.bytes) bytes", part, now)
     }
 
     /// The connection broke, or the source refused.
@@ -290,8 +294,8 @@ public struct TransferPlan: Sendable {
         case .resting(let until, let part): return until <= now ? read(part, now) : []
         case .opening, .reading:
             if byteAt + (offer == nil ? Self.openMax : Self.stallMax) <= now {
-                guard case .reading(let part) = phase else { return giveUp("it doesn't begin", now) }
-                return [.stop(turn: turn)] + retry("nothing more comes", part, now)
+                guard case .reading(let part) = phase else { return giveUp("the transfer did not start", now) }
+                return [.stop(turn: turn)] + retry("the transfer stalled", part, now)
             }
             guard !isProbing, heardAt + Self.quietMax <= now else { return [] }
             isProbing = true

@@ -52,16 +52,21 @@ public enum NodeCondition: Sendable, Equatable {
             "node \(peer) was started with -cluster \(theirs.joined(separator: ",")), this one with "
                 + "\(own.joined(separator: ",")); start all nodes with the same list"
         case .awaitsMembership(let command):
-            "this directory is not the one that founded the group (its disk was lost, or the node is new); "
-                + "it takes no part until it is made a member: \(command) (without a majority of its old disks the group has "
-                + "no leader to do so; see `flotilla group recover --help`)"
+            """
+            this node is not a member of the group (it is new, or its disk was lost); to make it one, run: \
+            \(command) (if the group has permanently lost its quorum, see `flotilla group recover --help`)
+            """
         case .movedAway(let known, let own, let command):
-            "the group knows this node at \(known), and it was started at \(own): the others don't find it; start it there, "
-                + "or say where it is: \(command)"
+            """
+            the group knows this node at \(known), but it was started at \(own); start it at the old address, or \
+            run: \(command)
+            """
         case .foundedAnew(let gid):
-            "group \(gid) was founded anew, and the shard map knows it by disks that are gone: what was acknowledged on "
-                + "them is lost, so it serves nothing; restore the cluster from a backup, or give the data up with "
-                + "`flotilla controller give-up \(gid) --lose-data`"
+            """
+            group \(gid) was re-bootstrapped on empty directories and refuses to serve, because its data is lost; \
+            restore the cluster from a backup, or accept the loss with `flotilla controller give-up \(gid) \
+            --lose-data`
+            """
         }
     }
 }

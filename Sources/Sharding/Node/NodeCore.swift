@@ -219,10 +219,11 @@ public struct NodeCore: Sendable {
         if holdings.hasJoined {
             return fail(
                 .corruption(
-                    place: "\(configuration.directory)/engine holds nothing of \(configuration.role) "
-                        + "\(configuration.gid), of which this node was a member: its files were lost or replaced; "
-                        + "restore them, or remove the directory and start the node anew, whose log then names the "
-                        + "`member replace` command"))
+                    place: """
+                        \(configuration.directory)/engine holds no data of \(configuration.role) \
+                        \(configuration.gid), of which this node was a member; restore the files, or remove the \
+                        directory, restart the node and run the `member replace` command from its log
+                        """))
         }
         if let record { return waitForMembership(record) }
         var addresses: [ReplicaID: String] = [:]

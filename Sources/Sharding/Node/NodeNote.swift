@@ -27,11 +27,14 @@ public enum NodeNote: Sendable, Equatable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .condition(let condition): return condition.sentence
-        case .founded(let founders): return "founded the group with nodes \(founders)"
+        case .founded(let founders): return "bootstrapped the group with nodes \(founders)"
         case .recoveredByForce(let note, let own):
             let lost = note.before.members.filter { $0.id != own }.map { "\($0.id) \($0.address)" }
-            return "this replica was made its group's only member by force, at index \(note.index); what only nodes "
-                + "\(lost.joined(separator: ", ")) had is lost, and their old directories must never be started"
+            return """
+                this replica was made its group's only member by force, at index \(note.index); writes that only \
+                nodes \(lost.joined(separator: ", ")) had are lost, and their old directories must never be \
+                started
+                """
         }
     }
 }

@@ -76,7 +76,8 @@ extension World {
         }
     }
 
-    private static let anotherCluster = KvError(.unavailable, "this node is of another cluster than was meant")
+    private static let anotherCluster = KvError(
+        .unavailable, "this node belongs to another cluster; check the endpoints")
 
     private enum Ask {
         case read
@@ -146,7 +147,7 @@ extension World {
     /// The driver hasn't taken it, or can't see a read through.
     mutating func refuse(_ token: UInt64, isBusy: Bool, _ node: Int) throws {
         guard let waiter = nodes[node].waiters.removeValue(forKey: token) else { return }
-        let busy = KvError(.busy, "too many requests wait", retryAfterMilliseconds: 10)
+        let busy = KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)
         try fail(waiter, isBusy ? busy : notLeader(node))
     }
 

@@ -116,7 +116,7 @@ extension World {
                 case .success(.group(.stepped)): try hear(&world, .done)
                 case .success(.group(.outOfStep(let why))):
                     try hear(&world, .failed(MoveAnswer.Failure(why, isForGood: true)))
-                case .success: try world.violate("the log answered another question")
+                case .success: try world.violate("the state machine returned an unexpected result type")
                 case .failure(let error): try hear(&world, Self.failed(PeerFailure(error)))
                 }
             }

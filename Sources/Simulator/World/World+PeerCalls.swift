@@ -128,7 +128,7 @@ extension World {
             peerCalls[id] = nil
             return
         }
-        if now >= call.until { return try peerAnswerArrives(id, .failure(PeerFailure("no answer in time"))) }
+        if now >= call.until { return try peerAnswerArrives(id, .failure(PeerFailure("the request timed out"))) }
         let isCut = isCutOff(call.from, call.to)
         let hasEnded = !nodes[call.to].isUp || nodes[call.to].life != call.toLife
         if !isCut, call.isBroken || hasEnded {

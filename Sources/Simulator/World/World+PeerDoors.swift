@@ -30,7 +30,8 @@ extension World {
                 case .success(.controller(.map(let map))): try then(&world, .success(.map(map)))
                 case .success(.controller(.refused(let refusal))):
                     try then(&world, .failure(PeerFailure(Self.error(refusal))))
-                case .success(.group), .success(.bytes): try world.violate("the log answered another question")
+                case .success(.group), .success(.bytes):
+                    try world.violate("the state machine returned an unexpected result type")
                 case .failure(let error): try then(&world, .failure(PeerFailure(error)))
                 }
             }
@@ -181,7 +182,7 @@ extension World {
                 switch result {
                 case .success(.group(.stepped)): try heard(.stepped, &world)
                 case .success(.group(.outOfStep(let why))): try heard(.outOfStep(why), &world)
-                case .success: try world.violate("the log answered another question")
+                case .success: try world.violate("the state machine returned an unexpected result type")
                 case .failure(let error): try then(&world, .failure(PeerFailure(error)))
                 }
             }

@@ -98,7 +98,7 @@ extension World {
                 case .take(let page, let copy): world.take(page, into: copy, call, on: node, then)
                 case .refused(let error):
                     try world.follow(call, after: index, from: others, PeerFailure(error), on: node, then)
-                default: try world.violate("a page was answered with another step")
+                default: try world.violate("unexpected step after a page of changes")
                 }
             case .success: try world.violate("a question was answered as another one")
             }

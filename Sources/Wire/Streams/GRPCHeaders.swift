@@ -50,7 +50,9 @@ extension HPACKHeaders {
     /// What trailers say.
     package var status: CallStatus {
         guard let number = first(name: "grpc-status") else {
-            return .failed(RPCError(code: .unavailable, message: "the answer has no status: nobody serves gRPC there"))
+            return .failed(
+                RPCError(
+                    code: .unavailable, message: "the response has no status; the address may not be a gRPC server"))
         }
         guard let code = RPCError.Code(Int(number).flatMap(Status.Code.init(rawValue:)) ?? .unknown) else { return .ok }
         var metadata = Metadata()

@@ -35,7 +35,7 @@ package struct MessageReader {
             }
             guard count <= bytesMax else {
                 throw RPCError(
-                    code: .resourceExhausted, message: "a message has \(count) bytes; at most \(bytesMax) are taken")
+                    code: .resourceExhausted, message: "a message has \(count) bytes; the limit is \(bytesMax)")
             }
             try admit(Int(count))
             (length, isBorrowed) = (Int(count), true)

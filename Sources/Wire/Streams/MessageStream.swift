@@ -124,8 +124,8 @@ final class MessageStream: @unchecked Sendable {
 
     private var cutShort: RPCError {
         connection.serves
-            ? RPCError(code: .invalidArgument, message: "the call ends before its request does")
-            : RPCError(code: .internalError, message: "the call ends before its answer does")
+            ? RPCError(code: .invalidArgument, message: "the call ended with an incomplete request")
+            : RPCError(code: .internalError, message: "the call ended with an incomplete response")
     }
 
     private func stopHearing(_ failure: RPCError?) {

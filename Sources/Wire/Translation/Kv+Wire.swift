@@ -127,7 +127,7 @@ extension KvResponse {
     }
 
     private static let unknownResult = Result.failed(
-        KvError(.internal, "the server answered nothing that this client knows"))
+        KvError(.internal, "the server returned an unknown response type"))
 
     public var wire: Flotilla_V1_Response {
         var wire = Flotilla_V1_Response()

@@ -6,14 +6,12 @@ internal import Inspect
 public struct DiffCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
         commandName: "diff", abstract: "Compare the keys and values of two stores.",
-        discussion: """
-            Engines, groups and sessions don't matter: replicas and copies compare equal if they hold the same records. \
-            Exit code 2 if they differ.
-            """)
+        discussion:
+            "Only user records are compared; engines, groups and sessions are ignored. Exit code 2 if they differ.")
 
     @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: ArgumentText.plain)
     var a: String
-    @Argument(help: "Another one.", transform: ArgumentText.plain) var b: String
+    @Argument(help: "The store to compare it with.", transform: ArgumentText.plain) var b: String
     @OptionGroup var selected: SelectionOptions
     @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
     @OptionGroup var hex: HexOption

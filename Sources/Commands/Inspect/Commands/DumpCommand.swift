@@ -9,10 +9,10 @@ enum DumpFormat: String, ExpressibleByArgument, CaseIterable {
 /// `flotilla snapshot dump`.
 public struct DumpCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "dump", abstract: "Write all records in a form that other programs read.",
+        commandName: "dump", abstract: "Export all records as JSON Lines, CSV or Redis commands.",
         discussion: """
-            json: an object on each line. csv: key, value and shard, with bytes that are not printable ASCII as \\xNN. \
-            resp: a SET command for each record, for `redis-cli --pipe`. When a key ends is told by json and resp, not by csv.
+            json: one object per line. csv: key, value and shard, with non-printable bytes as \\xNN. resp: one \
+            SET command per record, for `redis-cli --pipe`. json and resp include expiry times; csv does not.
             """)
 
     @OptionGroup var place: PathArgument

@@ -6,12 +6,17 @@ internal import Keyspace
 /// `flotilla snapshot inspect`.
 public struct InspectCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "inspect", abstract: "Show what a snapshot, backup or stopped node's directory holds.",
-        discussion: "Nothing under PATH changes. Shards are read whole, for their keys, bytes and hashes.")
+        commandName: "inspect", abstract: "Summarize a snapshot, a backup or a stopped node's directory.",
+        discussion: """
+            Scans every shard for key counts, sizes and content hashes. PATH is not modified.
+
+            Example:
+              flotilla snapshot inspect data/local/group-100-0
+            """)
 
     @OptionGroup var place: PathArgument
-    @Flag(help: "Read the tables only, not the shards.") var quick = false
-    @Option(help: "Values to list for each shard, the largest ones; 0 to 1000.") var biggest = 3
+    @Flag(help: "Read only metadata; do not scan shards.") var quick = false
+    @Option(help: "Number of largest values to list per shard, 0 to 1000.") var biggest = 3
     @Option(help: "Only this group.") var group: GroupID?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption

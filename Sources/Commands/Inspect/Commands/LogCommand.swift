@@ -7,7 +7,7 @@ internal import Keyspace
 public struct LogCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
         commandName: "log", abstract: "Show the entries of a group's log, decoded.",
-        discussion: "Of a stopped node's directory; snapshots and backups hold no log.")
+        discussion: "Requires a stopped node's directory. Snapshots and backups contain no log.")
 
     @OptionGroup var place: PathArgument
     @Option(help: "The first index.") var from: UInt64 = 0
@@ -20,7 +20,7 @@ public struct LogCommand: ReadingCommand {
     public init() {}
 
     public func validate() throws {
-        guard from <= to else { throw ValidationError("--from \(from) is behind --to \(to).") }
+        guard from <= to else { throw ValidationError("--from \(from) is greater than --to \(to).") }
     }
 
     public func run() throws { try supervise() }

@@ -4,7 +4,7 @@ internal import Inspect
 internal import Keyspace
 
 struct FormatOption: ParsableArguments {
-    @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     var format: OutputFormat = .table
 
     var isJSON: Bool { format == .json }
@@ -12,7 +12,7 @@ struct FormatOption: ParsableArguments {
 
 /// Which records.
 struct SelectionOptions: ParsableArguments {
-    @Option(help: "Only keys that begin with this (\\xNN stands for a byte).") var prefix: String?
+    @Option(help: "Only keys with this prefix (\\xNN escapes a byte).") var prefix: String?
     @Option(help: "Only this shard.") var shard: ShardID?
     @Option(help: "Only this group.") var group: GroupID?
 

@@ -40,7 +40,7 @@ public struct KeysCommand: ReadingCommand {
 public struct ScanCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
         commandName: "scan", abstract: "List keys and values, shard by shard, in order within each.",
-        discussion: "In a table a tab stands between key and value.")
+        discussion: "Table output separates key and value with a tab.")
 
     @OptionGroup var options: RecordOptions
     var limits: ReadingLimits { options.limits }
@@ -117,11 +117,11 @@ extension UserShard {
 /// `flotilla snapshot get`.
 public struct GetCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "get", abstract: "Print the value of a key, as it is, and a line feed.",
-        discussion: "Exit code 2 if there is no such key. On a terminal characters that don't print stand as \\xNN.")
+        commandName: "get", abstract: "Print a key's value, followed by a newline.",
+        discussion: "Exit code 2 if the key does not exist. On a terminal, non-printable bytes appear as \\xNN.")
 
     @OptionGroup var place: PathArgument
-    @Argument(help: "The key (\\xNN stands for a byte).") var key: String
+    @Argument(help: "The key (\\xNN escapes a byte).") var key: String
     @Option(help: "Only this group.") var group: GroupID?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption

@@ -6,15 +6,18 @@ internal import Inspect
 /// `flotilla snapshot verify`.
 public struct VerifyCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Read everything, and say whether it is whole and agrees with itself.",
+        commandName: "verify", abstract: "Check a store's checksums and internal consistency.",
         discussion: """
-            A snapshot or backup is good or damaged: its seal covers every byte. A directory is damaged or readable: \
-            nothing vouches for rows that are missing without a trace. Exit code 0 if it is good, or readable; 2 if \
-            it is damaged, and with --strict also if it is not sealed.
+            Snapshots and backups are sealed: checksums cover every byte. A node directory is not sealed, so \
+            missing rows can go undetected. Exit code 2 if the store is damaged, or with --strict if it is not \
+            sealed.
+
+            Example:
+              flotilla snapshot verify backups/monday
             """)
 
     @OptionGroup var place: PathArgument
-    @Flag(help: "Take what is not sealed for damaged.") var strict = false
+    @Flag(help: "Exit with code 2 if the store is not sealed.") var strict = false
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
 
@@ -66,8 +69,10 @@ public struct VerifyCommand: ReadingCommand {
         try StandardOutput.write(text)
         if report.verdict == .unsealed {
             note(
-                "flotilla: \(report.path) is a directory without a seal: rows that are missing without a trace can't "
-                    + "be found out; compare it with another replica (flotilla snapshot diff)")
+                """
+                flotilla: \(report.path) is a directory without a seal, so missing rows cannot be detected; \
+                compare it with another replica (flotilla snapshot diff)
+                """)
         }
     }
 

@@ -3,7 +3,7 @@ internal import CommandSupport
 internal import Inspect
 
 struct HexOption: ParsableArguments {
-    @Flag(help: "Print and take keys and values in hexadecimal.") var hex = false
+    @Flag(help: "Print and parse keys and values in hexadecimal.") var hex = false
 
     /// Bytes for a table.
     func text(_ bytes: some Sequence<UInt8>) -> String { hex ? BytesText.hex(bytes) : BytesText.escaped(bytes) }

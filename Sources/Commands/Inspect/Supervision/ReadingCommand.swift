@@ -68,7 +68,7 @@ extension Supervisor {
         switch end {
         case .crashed(let signal):
             "reading it ended with \(Self.name(ofSignal: signal)), within \(limits.memory) MiB of memory"
-        case .stalled: "reading it has not got on for \(plain(limits.timeout)) seconds"
+        case .stalled: "reading it made no progress for \(plain(limits.timeout)) seconds"
         case .exited(let code): "reading it ended with exit code \(code)"
         case .interrupted: "reading it was interrupted"
         }

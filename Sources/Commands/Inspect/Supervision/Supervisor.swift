@@ -82,7 +82,7 @@ struct Supervisor {
         var child: pid_t = 0
         // The very arguments of this process: as strings they would have lost what isn't UTF-8.
         let code = posix_spawn(&child, "/proc/self/exe", &actions, nil, CommandLine.unsafeArgv, variables)
-        guard code == 0 else { throw Failure("can't start the process that reads: \(String(cString: strerror(code)))") }
+        guard code == 0 else { throw Failure("can't start the reader process: \(String(cString: strerror(code)))") }
         return child
     }
 

@@ -7,18 +7,18 @@ extension ExistingKeys: ExpressibleByArgument {}
 /// `flotilla snapshot restore --into`: the keys go into a live cluster.
 package struct IntoOptions: ParsableArguments {
     @Option(help: "The live cluster's controllers, HOST:PORT,…") package var into: String?
-    @Option(help: "What is put before every key (\\xNN stands for a byte).") var prefix: String?
-    @Flag(help: "Put the keys back under their own names, without a prefix.") var inPlace = false
-    @Option(help: "Only keys of the backup that begin with this (\\xNN stands for a byte).") var onlyPrefix: String?
-    @Option(help: "What becomes of a key that the cluster has already: overwrite or keep.")
+    @Option(help: "Prefix to add to every key (\\xNN escapes a byte).") var prefix: String?
+    @Flag(help: "Restore keys under their original names.") var inPlace = false
+    @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @Option(help: "How to treat existing keys: overwrite or keep.")
     var existing = ExistingKeys.overwrite
-    @Option(help: "At most so many keys a second, 0.1 to 1000000000.") var rate: Double?
+    @Option(help: "Rate limit in keys per second, 0.1 to 1000000000.") var rate: Double?
     @Option(
-        help: "The file with which an interrupted restore goes on (default: the backup's path with .restore-progress).",
+        help: "Progress file for resuming (default: the backup's path plus .restore-progress).",
         transform: ArgumentText.plain)
     var progress: String?
-    @Option(help: "Give up when the cluster hasn't answered for this many seconds, 0.1 to 86400.") var timeout = 120.0
-    @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
+    @Option(help: "Fail after this many seconds without a response, 0.1 to 86400.") var timeout = 120.0
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     var format: OutputFormat = .table
 
     package init() {}
@@ -42,11 +42,10 @@ package struct IntoOptions: ParsableArguments {
         let typed = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
         if typed.isEmpty, !inPlace {
             throw ValidationError(
-                "Give --prefix P, which is put before every key, or --in-place to put the keys back under their own "
-                    + "names.")
+                "Give --prefix P to prefix every key, or --in-place to keep the original names.")
         }
         if !typed.isEmpty, inPlace { throw ValidationError("Give --prefix or --in-place, not both.") }
-        if let rate { try require("--rate", rate, in: 0.1...1e9, "keys a second") }
+        if let rate { try require("--rate", rate, in: 0.1...1e9, "keys per second") }
         try require("--timeout", timeout, in: ArgumentLimits.seconds, "seconds")
     }
 
@@ -83,7 +82,7 @@ package struct IntoOptions: ParsableArguments {
         let place = request.prefix.isEmpty ? "in place" : "under \"\(BytesText.escaped(request.prefix))\""
         var text = "\(request.archive): \(summary.keys) keys, \(humanBytes(summary.bytes)), are in cluster "
         text += "\(summary.clusterId) \(place)"
-        if request.existing == .keep { text += "; \(summary.kept) of them were there and kept their values" }
+        if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }
         return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it went on" : "")"
     }
 }

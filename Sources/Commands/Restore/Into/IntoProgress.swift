@@ -44,9 +44,9 @@ package struct IntoProgress: Equatable {
     func refusal(for other: Job, _ path: String) -> String? {
         let difference: String
         if other.seal != job.seal {
-            difference = "is of another archive (\(archivePath))"
+            difference = "uses another archive (\(archivePath))"
         } else if other.clusterID != job.clusterID {
-            difference = "is into cluster \(job.clusterID), and this is cluster \(other.clusterID)"
+            difference = "targets cluster \(job.clusterID), but this is cluster \(other.clusterID)"
         } else if other.prefix != job.prefix {
             difference =
                 job.prefix.isEmpty
@@ -54,14 +54,16 @@ package struct IntoProgress: Equatable {
         } else if other.onlyPrefix != job.onlyPrefix {
             difference =
                 job.onlyPrefix.isEmpty
-                ? "is of all keys" : "is of the keys under \"\(BytesText.escaped(job.onlyPrefix))\""
+                ? "covers all keys" : "covers the keys under \"\(BytesText.escaped(job.onlyPrefix))\""
         } else if other.existing != job.existing {
             difference = "has --existing \(job.existing)"
         } else {
             return nil
         }
-        return "the unfinished restore of \(path) \(difference); finish that one first, give this one another file "
-            + "with --progress, or remove \(path) to give the other up"
+        return """
+            the unfinished restore of \(path) \(difference); finish it first, choose another file with \
+            --progress, or remove \(path) to abandon it
+            """
     }
 }
 
@@ -109,18 +111,20 @@ extension IntoProgress {
     }
 
     package init(encoded bytes: [UInt8], _ path: String) throws(EngineError) {
-        let remedy = "remove it, and the restore begins anew"
+        let remedy = "remove it to restart the restore"
         guard let end = bytes.firstIndex(of: 10) else {
-            throw .mismatch("\(path) is not the progress of a restore; give another file with --progress")
+            throw .mismatch("\(path) is not a restore progress file; give another file with --progress")
         }
         let words = String(decoding: bytes[..<end], as: UTF8.self).split(separator: " ")
         guard words.count >= 2, words[0] == Self.name, let format = Int(words[1]) else {
-            throw .mismatch("\(path) is not the progress of a restore; give another file with --progress")
+            throw .mismatch("\(path) is not a restore progress file; give another file with --progress")
         }
         guard format == Self.formatNewest else {
             throw .mismatch(
-                "\(path) has format \(format), and this program knows format \(Self.formatNewest); go on with the program "
-                    + "that wrote it, or \(remedy)")
+                """
+                \(path) has format \(format), but this build supports format \(Self.formatNewest); resume with \
+                the build that wrote it, or \(remedy)
+                """)
         }
         let body = Array(bytes[(end + 1)...])
         guard words.count == 4, Int(words[2]) == body.count, UInt32(words[3]) == crc32c(body),

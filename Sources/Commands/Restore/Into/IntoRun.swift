@@ -100,7 +100,7 @@ package struct IntoRun {
         let keys = try engine { () throws(EngineError) in
             guard !InspectFiles.isInside(request.progressPath, request.archive) else {
                 throw .mismatch(
-                    "\(request.progressPath) lies in the archive, which must not change; give --progress FILE")
+                    "\(request.progressPath) is inside the archive, which must not change; give --progress FILE")
             }
             return try ArchiveKeys(request.archive, prefix: request.onlyPrefix)
         }
@@ -114,7 +114,7 @@ package struct IntoRun {
             throw IntoError(Exit.failed.rawValue, refusal)
         }
         if let found {
-            say("going on after \(found.answered.keys) of \(found.keysTotal) keys (\(request.progressPath))")
+            say("resuming after \(found.answered.keys) of \(found.keysTotal) keys (\(request.progressPath))")
         }
         var progress = if let found { found } else { try await begin(job, keys) }
         try await put(keys, &progress)
@@ -160,9 +160,11 @@ package struct IntoRun {
         }
         if let there {
             say(
-                "note: the cluster holds keys under \"\(BytesText.escaped(under))\" already, first "
-                    + "\"\(BytesText.escaped(there))\"; those that the archive has too "
-                    + (request.existing == .overwrite ? "get its values" : "keep theirs"))
+                """
+                note: the cluster holds keys under "\(BytesText.escaped(under))" already, first \
+                "\(BytesText.escaped(there))"; keys that are also in the archive 
+                """
+                    + (request.existing == .overwrite ? "will be overwritten" : "keep their values"))
         }
         let progress = IntoProgress(
             job: job, archivePath: request.archive, keysTotal: measure.keys, bytesTotal: measure.bytes,
@@ -174,7 +176,7 @@ package struct IntoRun {
     private func save(_ progress: IntoProgress) throws(EngineError) {
         do throws(EngineError) { try progress.save(request.progressPath) } catch {
             throw .mismatch(
-                "the progress of the restore can't be written (\(error)); give a file that can be with --progress")
+                "can't write the restore progress file (\(error)); give a writable path with --progress")
         }
     }
 
@@ -301,7 +303,7 @@ package struct IntoRun {
     }
 
     private func resumeHint(_ window: PutWindow) -> String {
-        "\(window.answered.keys) keys are there; repeat the command to go on (\(request.progressPath))"
+        "\(window.answered.keys) keys are restored; repeat the command to resume (\(request.progressPath))"
     }
 
     // MARK: - Errors

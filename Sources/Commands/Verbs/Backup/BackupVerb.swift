@@ -11,14 +11,17 @@ struct BackupVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create",
             abstract:
-                "Save the controller and every group, of a cluster that serves or from directories of stopped nodes.",
+                "Back up the controller and all groups, from a running cluster or from stopped nodes.",
             discussion: """
-                With --controllers the cluster goes on serving. Moves wait until the backup is done (`flotilla controller \
-                query` says so), and what has been acknowledged before it began is in it.
+                With --controllers the cluster keeps serving. The backup contains every write acknowledged before \
+                it began. New migrations wait until it finishes.
 
-                With --from name one node of the controller and one of each group: of each the one that has applied most (`flotilla \
-                snapshot inspect --quick`). What a node's log holds beyond that is not in the backup. The directories, \
-                or copies of them, must be of one moment, when no shard is on the move. Nothing in them changes.
+                With --from, give one directory for the controller and one per group. Choose the replica with the \
+                highest applied index (`flotilla snapshot inspect --quick`); unapplied entries are left out. All \
+                directories must date from the same moment, with no migration in progress.
+
+                Example:
+                  flotilla backup create --controllers localhost:50051 --out monday
                 """)
         @Option(
             help: "A stopped node's directory, or a copy of one; once for the controller and for each group.",
@@ -26,15 +29,15 @@ struct BackupVerb: AsyncParsableCommand {
         var from: [String] = []
         @Option(help: "The controllers' addresses of a running cluster, HOST:PORT,…") var controllers: String?
         @Option(
-            help: "An earlier backup of this cluster; what hasn't changed is taken from there.",
+            help: "An earlier backup of this cluster from which to reuse unchanged shards.",
             transform: ArgumentText.plain)
         var since: String?
         @OptionGroup var live: LiveOptions
-        @Option(help: "Give up when moves that are under way take more seconds than this.")
+        @Option(help: "Seconds to wait for running migrations.")
         var moveTimeout = 300
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
             String
-        @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
+        @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
 
         func validate() throws {

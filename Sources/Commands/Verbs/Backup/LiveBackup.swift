@@ -74,12 +74,14 @@ struct LiveBackup: Sendable {
             guard ContinuousClock.now < end else {
                 throw ClientError(
                     .unavailable,
-                    "\(left) shards are still on the move after \(moveWait.components.seconds) s, and no backup was made; "
-                        + "`flotilla controller query` shows them; --move-timeout waits longer")
+                    """
+                    \(left) shards are still migrating after \(moveWait.components.seconds) s, and no backup was \
+                    made; check `flotilla controller query`, or raise --move-timeout
+                    """)
             }
             if left != announced {
                 announced = left
-                note("waiting for moves to end; under way: \(left)")
+                note("waiting for migrations to finish; in progress: \(left)")
             }
             try await Task.sleep(for: Self.pollPause)
         }
@@ -96,7 +98,7 @@ struct LiveBackup: Sendable {
     /// Those of the map that came with the controller's copy.
     private static func groups(in save: SaveLive) throws -> [(gid: GroupID, addresses: [String])] {
         guard let map = save.map else {
-            throw EngineError.mismatch("the controller has no shard map yet; try again when the cluster has begun")
+            throw EngineError.mismatch("the controller has no shard map yet; retry after the cluster has started")
         }
         return map.groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value.addresses) }
     }
@@ -110,7 +112,7 @@ struct LiveBackup: Sendable {
                 guard let lost = error as? LostCopy else { throw error }
                 guard attempt < Self.attemptsMax, !Task.isCancelled else { throw lost.why }
                 let group = gid == .controller ? "the controller" : "group \(gid)"
-                note("\(lost.why); the copy of \(group) begins again")
+                note("\(lost.why); restarting the export of \(group)")
             }
         }
     }

@@ -19,7 +19,7 @@ struct LiveExport: GroupExport {
     init(_ client: ExportClient, _ copy: GroupCopy) throws(EngineError) {
         guard let engine = EngineKind(rawValue: copy.source.engine) else {
             throw .mismatch(
-                "the node at \(copy.address) runs on \(copy.source.engine), which this program doesn't know")
+                "the node at \(copy.address) runs on \(copy.source.engine), which this build does not support")
         }
         var manifests: [FamilyManifest] = []
         for bytes in copy.manifests {
@@ -68,7 +68,7 @@ func uncancelled(_ body: @escaping @Sendable () async -> Void) async { await Tas
 
 /// Options of commands that read from nodes which serve.
 struct LiveOptions: ParsableArguments {
-    @Option(help: "At most so much per second: 10MiB, 512KiB or bytes; without it as fast as it goes.")
+    @Option(help: "Rate limit per second, such as 10MiB, 512KiB or a byte count (default: unlimited).")
     var rate: String?
 
     var transferRate: TransferRate {
@@ -134,11 +134,14 @@ enum LiveSave {
             if let gid, gid != status.gid {
                 throw ClientError(
                     .notFound,
-                    "the node at \(endpoint) is of \(title(status.gid)), not of group \(gid); name one of its nodes")
+                    """
+                    the node at \(endpoint) belongs to \(title(status.gid)), not group \(gid); give a node of \
+                    that group
+                    """)
             }
             guard status.obstacle == nil, !status.clusterID.isEmpty else {
                 let why = status.obstacle?.sentence ?? "it is starting"
-                throw ClientError(.unavailable, "the node at \(endpoint) gives no copy: \(why)")
+                throw ClientError(.unavailable, "the node at \(endpoint) refused the export: \(why)")
             }
             let client = ExportClient()
             let copy = try await client.open(
@@ -155,7 +158,7 @@ enum LiveSave {
             }
             try save.report(asJSON: asJSON)
             if !copy.source.leads {
-                note("the node follows: what it had not applied yet isn't in the snapshot")
+                note("the node is a follower: the snapshot may lack the latest writes")
             }
         } catch {
             throw noteLive(error)

@@ -9,17 +9,19 @@ import Server
 struct SnapshotVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Look into snapshots, backups and stopped nodes; copy, convert and restore them.",
+        abstract: "Save, inspect, convert and restore snapshots, backups and node directories.",
         subcommands: SnapshotCommands.all + [Save.self, Convert.self, Checkpoint.self, RestoreVerb.self])
 
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "save",
-            abstract: "Save a group of a running or a stopped node in a form that needs no engine.",
+            abstract: "Save one group's state as an engine-independent snapshot.",
             discussion: """
-                The snapshot is sealed with checksums over every byte, and its log, vote and staged shards stay behind. \
-                With --from nothing in the directory changes. With --endpoint the node goes on serving; of a leader the \
-                snapshot holds everything that was acknowledged before, of a follower what it has applied.
+                A leader's snapshot contains every write acknowledged before the command began; a follower's \
+                contains the writes it has applied. The Raft log, vote and staged shards are not included.
+
+                Example:
+                  flotilla snapshot save --endpoint localhost:50151 --out saved
                 """)
         @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.plain) var from:
             String?
@@ -28,7 +30,7 @@ struct SnapshotVerb: AsyncParsableCommand {
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
             String
         @Option(help: "Only this group.") var group: GroupID?
-        @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
+        @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
 
         func validate() throws {
@@ -54,11 +56,13 @@ struct SnapshotVerb: AsyncParsableCommand {
 
     struct Convert: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "convert", abstract: "Turn a stopped node's directory into another engine's.",
+            commandName: "convert", abstract: "Convert a stopped node's directory to another engine.",
             discussion: """
-                Every family is read back and compared by its content hash. The new directory is the node from then \
-                on, with the same identity: start it with --db and --engine changed. No server starts on the old one \
-                any more; remove it when the node has run for a while.
+                The copy is verified by content hash and takes over the node's identity. Start the node with the \
+                new --db and --engine. The old directory can no longer be served; delete it once the node runs.
+
+                Example:
+                  flotilla snapshot convert --from data/n0 --to data/n0-lmdb --engine lmdb
                 """)
         @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var from: String
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var to:
@@ -93,7 +97,7 @@ struct SnapshotVerb: AsyncParsableCommand {
 
     struct Checkpoint: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "checkpoint", abstract: "Copy a stopped node's directory, in its engine's own form.",
+            commandName: "checkpoint", abstract: "Copy a stopped node's directory in its engine's native format.",
             discussion: "The copy is for inspection and backup; no server runs on it.")
         @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var from: String
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var to:

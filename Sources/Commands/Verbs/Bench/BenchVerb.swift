@@ -7,27 +7,29 @@ internal import Keyspace
 
 struct BenchVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "bench", abstract: "Measure a cluster, or the storage engines.",
+        commandName: "bench", abstract: "Benchmark a cluster or the storage engines.",
         subcommands: [Cluster.self, Count.self, Move.self, EnginesCommand.self])
 
     struct Cluster: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "cluster", abstract: "Concurrent callers: throughput, latency, server CPU.",
-            discussion: "The servers' CPU time is shown when they run on this machine.")
+            commandName: "cluster", abstract: "Measure a cluster's throughput, latency and CPU use.",
+            discussion: """
+                Server CPU time is reported for nodes on this machine.
+
+                Example:
+                  flotilla bench cluster --work put --clients 1,64 --seconds 10
+                """)
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "put, get or mix (half and half).") var work: String = "put"
-        @Option(help: "Callers at once, 1 to 1024; several rows with a list, as 1,16,64,256.") var clients = "16"
-        @Option(help: "Bytes of a value, 1 to 8388608.") var valueSize = 256
+        @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
+        @Option(help: "Value size in bytes, 1 to 8388608.") var valueSize = 256
         @Option(help: "Seconds for each row, greater than 0.") var seconds = 10.0
         @Option(help: "Operations for each row, instead of seconds; at least 1.") var count: Int?
-        @Option(help: "Keys to draw from, at least 1.") var keySpace = 100_000
-        @Option(help: "Some keys more often: the exponent of Zipf's distribution, 0 (none) to 10; YCSB uses 0.99.")
+        @Option(help: "Number of distinct keys, at least 1.") var keySpace = 100_000
+        @Option(help: "Zipf exponent of the key distribution, 0 (uniform) to 10. YCSB uses 0.99.")
         var zipf = 0.0
         @Option(
-            help: """
-                Operations a second, 0.1 to 10000000, begun when they are due, answered or not; without it each caller waits \
-                for its last answer.
-                """)
+            help: "Open-loop rate in operations per second, 0.1 to 10000000 (default: closed loop).")
         var rate: Double?
         @Option(
             name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, at least 1."
@@ -46,7 +48,7 @@ struct BenchVerb: AsyncParsableCommand {
             if let count { try require("--count", count, atLeast: 1) }
             try require("--key-space", keySpace, atLeast: 1)
             try require("--zipf", zipf, in: 0...10)
-            if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations a second") }
+            if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations per second") }
             try require("--connections (--streams)", streams, atLeast: 1)
         }
 
@@ -84,11 +86,13 @@ struct BenchVerb: AsyncParsableCommand {
             for result in results {
                 guard let rest = result.notBegun, rest > result.operations / 1_000 else { continue }
                 note(
-                    "flotilla: \(rest) operations were due and had not begun at the end, and the latencies say nothing of them: "
-                        + "the cluster, or \(result.clients) callers, can't do so many a second")
+                    """
+                    flotilla: \(rest) operations were due but never started, and are excluded from the latencies; \
+                    the cluster or the \(result.clients) clients cannot sustain this --rate
+                    """)
             }
             guard let idle = results.first(where: { $0.operations == 0 }) else { return }
-            note("flotilla: not one operation was answered: \(idle.firstError ?? "the time was too short")")
+            note("flotilla: no operation succeeded: \(idle.firstError ?? "the time was too short")")
             throw Exit.unavailable
         }
     }
@@ -96,19 +100,20 @@ struct BenchVerb: AsyncParsableCommand {
     struct Move: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "move",
-            abstract: "Move a shard to and fro under load: how long nobody who uses it gets an answer.",
-            discussion: "Fills the shard with keys \"move:N\", which stay. The cluster needs two groups.")
+            abstract: "Migrate a shard back and forth under load and measure the pause.",
+            discussion: "Requires two groups. Writes keys named \"move:N\" and does not delete them.")
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "The shard that moves.") var shard = 0
-        @Option(help: "MiB that are put into it before, 1 to 65536.") var size = 64
-        @Option(help: "Bytes of a value, 1 to 8388608; without it any from 200 to 4096.") var valueSize: Int?
-        @Flag(inversion: .prefixedNo, help: "Fill the shard first; a second run of the same size needn't.") var fill =
+        @Option(help: "The shard to migrate.") var shard = 0
+        @Option(help: "MiB of data to load into the shard, 1 to 65536.") var size = 64
+        @Option(help: "Value size in bytes, 1 to 8388608 (default: random, 200 to 4096).") var valueSize: Int?
+        @Flag(inversion: .prefixedNo, help: "Load the shard first. Not needed when repeating a run of the same size.")
+        var fill =
             true
-        @Option(help: "How often it moves, 1 to 10000.") var moves = 20
-        @Option(help: "Callers who put, 0 to 1024.") var writers = 16
-        @Option(help: "Callers who get, 0 to 1024.") var readers = 16
-        @Option(help: "So many of a hundred callers use the shard that moves, 0 to 100.") var share = 25
-        @Option(help: "Seconds before each move, with which it is compared, 0.1 to 86400.") var pause = 2.0
+        @Option(help: "Number of migrations, 1 to 10000.") var moves = 20
+        @Option(help: "Concurrent writers, 0 to 1024.") var writers = 16
+        @Option(help: "Concurrent readers, 0 to 1024.") var readers = 16
+        @Option(help: "Percentage of clients that use the migrating shard, 0 to 100.") var share = 25
+        @Option(help: "Seconds of baseline measurement before each migration, 0.1 to 86400.") var pause = 2.0
 
         func validate() throws {
             try require("--shard", shard, in: 0...Limits.shardCountMax - 1)
@@ -155,10 +160,10 @@ struct BenchVerb: AsyncParsableCommand {
     /// eRaft's form: `bench N [CLIENTS]`.
     struct Count: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "count", abstract: "Put N keys with a number of callers.")
+            commandName: "count", abstract: "Put N keys and report throughput and latency.")
         @OptionGroup var cluster: ClusterOptions
         @Argument(help: "Operations, at least 1.") var count: Int
-        @Argument(help: "Callers at once, 1 to 1024.") var clients = 1
+        @Argument(help: "Concurrent clients, 1 to 1024.") var clients = 1
 
         func validate() throws {
             try require("COUNT", count, atLeast: 1)
@@ -201,8 +206,8 @@ private func text(_ result: MoveBench.Result) -> String {
             row("rate, MiB/s", moves.map { Double(result.mebibytes) * 1_000 / max(1, $0.arrived) }) {
                 decimal($0 ?? 0, 0)
             },
-            row("other shards' operations, to those before", moves.map(\.others)) { decimal($0 ?? 0, 2) },
-            row("their p99, to that before", moves.map(\.othersP99)) { decimal($0 ?? 0, 1) },
+            row("other shards' throughput vs. baseline", moves.map(\.others)) { decimal($0 ?? 0, 2) },
+            row("other shards' p99 vs. baseline", moves.map(\.othersP99)) { decimal($0 ?? 0, 1) },
         ]) + (result.errors > 0 ? "\(result.errors) operations failed: \(result.firstError ?? "")\n" : "")
 }
 

@@ -38,7 +38,7 @@ extension ControllerChange {
             try StandardOutput.confirm("OK, config \(config.map.number)\(words.isEmpty ? "" : "; \(words)")")
             noteHold(config)
             let moves = config.map.moves
-            if !moves.isEmpty { note("\(moves.count) shards are on the move; `query` shows them") }
+            if !moves.isEmpty { note("\(moves.count) shards are migrating; `query` shows them") }
         }
     }
 }
@@ -47,8 +47,10 @@ extension ControllerChange {
 func setbacks(among changes: [MapChange]) -> String {
     changes.compactMap { change in
         guard case .shards(let shards, .goesBack(let gid)) = change else { return nil }
-        return "shards \(shards.map(\.description).joined(separator: ", ")): back at group \(gid) as they were frozen "
-            + "there, or empty if its log says that it had removed them"
+        return """
+            shards \(shards.map(\.description).joined(separator: ", ")): back at group \(gid) with their frozen \
+            data, or empty if the group had already deleted it (see its log)
+            """
     }.joined(separator: "; ")
 }
 
@@ -69,11 +71,11 @@ func noteHold(_ config: HeldMap) {
     let waiting = hold.waiting.count
     let what =
         switch waiting {
-        case 0: "what is asked for meanwhile starts then"
-        case 1: "the move that was asked for starts then"
-        default: "the \(waiting) moves that were asked for start then"
+        case 0: "new migrations start then"
+        case 1: "the requested migration starts then"
+        default: "the \(waiting) requested migrations start then"
         }
-    let balance = config.map.isBalancePending ? "; shards are spread over the groups then" : ""
+    let balance = config.map.isBalancePending ? "; rebalancing starts then" : ""
     note("waits: moves are held by \(hold.holder) until \(holdEnd(hold)); \(what)\(balance)")
 }
 

@@ -9,27 +9,33 @@ import Server
 struct DashboardVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dashboard",
-        abstract: "Serve a page that shows how the cluster is.",
+        abstract: "Serve the web dashboard.",
         discussion: """
-            Finds the groups through the controllers, and shows nodes, shards, moves and what takes how long. It only \
-            shows, unless it is started with --allow-actions. Whoever can reach the page can read keys: it listens on \
-            loopback, and elsewhere only with --listen and --insecure. docs/dashboard.md describes its API.
+            Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Anyone who \
+            can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
+            docs/operations/dashboard.md.
+
+            Example:
+              flotilla dashboard --controllers localhost:50051 --port 8080
             """)
 
     @Option(
         name: [.customLong("controllers"), .customLong("endpoints"), .customLong("config-addrs")],
         help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
     var controllers: String?
-    @Option(help: "The port, 0 to 65535; 0: the system chooses.") var port = 8080
+    @Option(help: "HTTP port, 0 to 65535; 0 picks a free port.") var port = 8080
     @Option(help: "The address to listen on.") var listen = "127.0.0.1"
     @OptionGroup var doors: DoorArguments
-    @Option(help: "Between two looks at the cluster, 100ms to 1m: 500ms, 5s.") var updateInterval = GoDuration(
+    @Option(help: "Polling interval, 100ms to 1m, such as 500ms or 5s.") var updateInterval = GoDuration(
         .seconds(5))
     @OptionGroup var actions: DashboardActions
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
 
     func validate() throws {
-        if Logger.Level(rawValue: logLevel) == nil { throw ValidationError("There is no log level \"\(logLevel)\".") }
+        if Logger.Level(rawValue: logLevel) == nil {
+            throw ValidationError(
+                "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
+        }
         try require("--port", port, in: ArgumentLimits.port)
         if !Address(host: listen, port: port).isIPv4 {
             throw ValidationError("--listen takes an IP address, not \"\(listen)\".")
@@ -59,8 +65,8 @@ struct DashboardVerb: AsyncParsableCommand {
 }
 
 struct DashboardActions: ParsableArguments {
-    @Flag(help: "Let the dashboard's page move shards.") var allowActions = false
-    @Option(help: "A name under which browsers may ask the dashboard, besides addresses and this machine's name.")
+    @Flag(help: "Allow shard migrations from the dashboard.") var allowActions = false
+    @Option(help: "An additional host name to accept in dashboard requests.")
     var allowHost: [String] = []
 }
 

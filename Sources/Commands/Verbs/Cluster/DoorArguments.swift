@@ -33,7 +33,7 @@ package struct Door {
 
 /// Whether doors may be open to others.
 struct DoorArguments: ParsableArguments {
-    @Flag(help: "Listen on an address that others can reach, although nobody is asked for a password.")
+    @Flag(help: "Allow a non-loopback address without TLS or authentication.")
     var insecure = false
     /// For eRaft's programs. They have no such flag, and their command lines go on working: they start, and say what that means.
     @Flag(help: .hidden) var insecureWithWarning = false
@@ -45,13 +45,13 @@ struct DoorArguments: ParsableArguments {
             // It is meant for a port that can't ask for a password, and may be the only one that a firewall hides.
             let forgotten = doors.filter { $0.passwordOption != nil }
             guard let danger = Door.danger(of: forgotten) else { return }
-            return note("flotilla: warning: \(danger); \(options.joined(separator: ", ")) asks for one")
+            return note("flotilla: warning: \(danger); set a password with \(options.joined(separator: ", "))")
         }
         guard let danger = Door.danger(of: doors) else { return }
         if insecureWithWarning {
-            return note("flotilla: warning: \(danger); let only those reach this machine whom you trust")
+            return note("flotilla: warning: \(danger); restrict access to trusted hosts")
         }
-        let remedy = "listen on 127.0.0.1, or give --insecure if you trust everybody who gets there"
+        let remedy = "listen on 127.0.0.1, or give --insecure on a trusted network"
         note("flotilla: \(danger); \(remedy)\(options.map { "; \($0) asks for a password" }.joined())")
         throw Exit.usage
     }

@@ -26,7 +26,7 @@ func groupWeights(_ texts: [String]) throws(ValidationError) -> [GroupID: GroupW
         }
         guard let weight = GroupWeight(parts[1]) else {
             throw ValidationError(
-                "A weight is 0 to \(GroupWeight.max), with at most three places behind the point, not \"\(parts[1])\".")
+                "A weight is 0 to \(GroupWeight.max), with at most three decimal places, not \"\(parts[1])\".")
         }
         if weights.updateValue(weight, forKey: gid) != nil { throw ValidationError("Group \(gid) is named twice.") }
     }

@@ -8,12 +8,17 @@ import Server
 
 struct GroupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "group", abstract: "Shard groups: serve, members, state, recovery.",
+        commandName: "group", abstract: "Run and manage shard groups.",
         subcommands: [Serve.self, Status.self, MemberVerb.self, RecoverCommand.self])
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "serve", abstract: "Run one node of a shard group.")
+            commandName: "serve", abstract: "Run a shard group node.",
+            discussion: """
+                Example:
+                  flotilla group serve --gid 100 --id 0 --cluster localhost:6001 \\
+                    --controllers localhost:50051 --db data/g100-0 --engine lmdb
+                """)
         @OptionGroup var serve: ServeArguments
         @Option(help: "The group's id, 1 to 18446744073709551615.") var gid: GroupID
         @Option(
@@ -21,7 +26,10 @@ struct GroupVerb: AsyncParsableCommand {
         var controllers = "localhost:50051,localhost:50052,localhost:50053"
         @Option(
             help:
-                "End a move that has come no further for so many seconds, 0 to 31536000, as long as the shard isn't frozen; 0: never."
+                """
+                Abort a migration after this many seconds without progress, unless the shard is frozen; 0 (never) \
+                to 31536000.
+                """
         )
         var moveTimeout = ServeOptions.moveTimeoutDefault
         @OptionGroup var resp: RESPArguments
@@ -114,10 +122,13 @@ struct GroupVerb: AsyncParsableCommand {
 
 struct MemberVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "member", abstract: "The members of a group (or of the controller).",
+        commandName: "member", abstract: "List and change the members of a group or the controller.",
         discussion: """
-            Name the group by --gid (found through the controller) or by one of its nodes with --node. Members change \
-            one at a time: a new one catches up without a vote first.
+            Select the group with --gid, or with the address of one of its nodes (--node). Members change one at \
+            a time. A new member catches up as a learner before it votes.
+
+            Example:
+              flotilla group member replace 1 localhost:50152 --gid 100
             """,
         subcommands: [List.self, Add.self, Remove.self, Replace.self, Update.self])
 
@@ -196,7 +207,7 @@ struct MemberVerb: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Add a node that is running and waits to be added.")
+            commandName: "add", abstract: "Add a running node with an empty directory as a member.")
         @OptionGroup var target: Target
         @Argument var id: UInt64
         @Argument var address: String
@@ -212,7 +223,7 @@ struct MemberVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "remove", abstract: "Remove a member.")
         @OptionGroup var target: Target
         @Argument var id: UInt64
-        @Flag(help: "Even if too few of those that are left answer to be a quorum.") var force = false
+        @Flag(help: "Remove it even if the remaining reachable members are not a quorum.") var force = false
 
         func run() async throws { try await target.change(.remove(id: id, force: force)) }
     }
@@ -220,7 +231,7 @@ struct MemberVerb: AsyncParsableCommand {
     struct Update: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "update",
-            abstract: "Say where a member is to be found that has moved with its disk to another address.")
+            abstract: "Change the address of a member that kept its data directory.")
         @OptionGroup var target: Target
         @Argument var id: UInt64
         @Argument var address: String
@@ -233,7 +244,7 @@ struct MemberVerb: AsyncParsableCommand {
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "replace",
-            abstract: "Make a node a member again that lost its disk (or moved to another address).")
+            abstract: "Replace a member with a running node that has an empty directory.")
         @OptionGroup var target: Target
         @Argument var id: UInt64
         @Argument var address: String?

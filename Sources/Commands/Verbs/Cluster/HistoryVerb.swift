@@ -8,10 +8,10 @@ extension ControllerVerb {
     struct History: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "history",
-            abstract: "Print what has changed from version to version of the shard map, the newest last.",
+            abstract: "Print the changes to the shard map, oldest first.",
             discussion: "The controller keeps the last \(ControllerMachine.configsKept) versions.")
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "So many versions, 1 to \(ControllerMachine.configsKept).") var last: UInt64 = 20
+        @Option(help: "Number of versions, 1 to \(ControllerMachine.configsKept).") var last: UInt64 = 20
 
         func validate() throws { try require("--last", last, in: 1...ControllerMachine.configsKept) }
 
@@ -76,7 +76,7 @@ extension MapChange.GroupEvent {
         case .stays: "stays after all"
         case .left: "has left"
         case .isAt(let addresses): "is now at \(addresses.joined(separator: ", "))"
-        case .saidWhoItIs: "has said who founded it"
+        case .saidWhoItIs: "reported its identity"
         case .wasGivenUp: "was given up"
         case .weighs(let weight): weight == .zero ? "is drained" : "has weight \(weight)"
         }

@@ -15,34 +15,38 @@ struct LocalVerb: AsyncParsableCommand {
         commandName: "local",
         abstract: "Run a whole cluster on this machine until Ctrl-C.",
         discussion: """
-            Starts three controller nodes and the nodes of every group as processes of their own on loopback, joins \
-            the groups, and prints how to use it. A second start with the same directory goes on with all data, also at other ports.
+            Starts each node as a process on loopback and joins the groups. Restarting with the same --data-dir \
+            keeps the data, even on other ports. The cluster stops if any node exits.
+
+            Example:
+              flotilla local --engine mixed --resp --dashboard-port 8080
             """)
 
     enum EngineChoice: String, ExpressibleByArgument, CaseIterable { case rocksdb, lmdb, sqlite, mixed }
 
     @Option(help: "Shard groups, 1 to 32.") var groups = 2
-    @Option(help: "Nodes of each group, 1 to 9.") var replicas = 3
+    @Option(help: "Replicas per group, 1 to 9.") var replicas = 3
     @Option(help: "Controller nodes, 1 to 9.") var controllers = 3
     @Option(help: "Shards of a new cluster, 1 to 1024.") var shards = 64
     @Option(help: "rocksdb, lmdb, sqlite, or mixed: the nodes of a group on different engines.") var engine:
         EngineChoice = .rocksdb
-    @Option(help: "Where data and logs go.", transform: ArgumentText.plain) var dataDir = "data/local"
-    @Option(help: "The controllers' first port, from 1; groups follow at +100, +200, … up to 65535.") var basePort =
+    @Option(help: "Directory for data and logs.", transform: ArgumentText.plain) var dataDir = "data/local"
+    @Option(help: "First controller port. Groups use +100, +200, and so on, up to 65535.") var basePort =
         50_051
-    @Option(help: "Applied log entries kept for followers that are behind.") var retain: UInt64 =
+    @Option(help: "Applied log entries to retain for lagging followers.") var retain: UInt64 =
         10_000
-    @Option(help: "Also serve the dashboard on this port, 0 to 65535; 0: the system chooses.") var dashboardPort: Int?
-    @Option(help: "MiB of requests and answers that a node may hold at once (default: see `group serve --help`).")
+    @Option(help: "Also serve the dashboard on this port, 0 to 65535; 0 picks a free port.") var dashboardPort: Int?
+    @Option(help: "Memory limit per node for requests and responses, in MiB (default: see `group serve --help`).")
     var memoryBudget: Int?
-    @Option(help: "MiB a second that all copies to and from a node take at most (default: what they can).")
+    @Option(help: "Transfer rate limit per node in MiB/s (default: unlimited).")
     var moveRate: Int?
-    @Option(help: "End a move that has come no further for so many seconds (see `group serve --help`).")
+    @Option(help: "Abort a migration after this many seconds without progress (see `group serve --help`).")
     var moveTimeout = ServeOptions.moveTimeoutDefault
-    @Flag(help: "Also serve Redis' clients, at 50 above each group node's port (see docs/redis.md).") var resp = false
-    @Flag(help: "With --resp: each node answers for all keys, so that Redis' clients need not know of a cluster.")
+    @Flag(help: "Also serve Redis clients, on each group node's port plus 50 (see docs/guides/redis.md).") var resp =
+        false
+    @Flag(help: "With --resp: forward commands to the owning group, for clients without cluster support.")
     var respProxy = false
-    @Flag(help: "With --resp: let Redis' clients delete all keys of a node, with FLUSHALL.") var respFlush = false
+    @Flag(help: "With --resp: allow FLUSHALL and FLUSHDB.") var respFlush = false
     @OptionGroup var actions: DashboardActions
 
     func validate() throws {
@@ -114,7 +118,7 @@ struct LocalVerb: AsyncParsableCommand {
         }
         try makeDirectories(dataDir)
         guard directoryEntries(dataDir) != nil else {
-            note("flotilla: \(dataDir) is no directory that this user can read; give another --data-dir")
+            note("flotilla: \(dataDir) is not a readable directory; give another --data-dir")
             throw Exit.failed
         }
         for node in 0..<controllers {
@@ -157,7 +161,7 @@ struct LocalVerb: AsyncParsableCommand {
         try await Self.unlessStopped(signals) { await ended.wait() }
         if !signals.isRaised, let dead = children.first(where: { !$0.isRunning }) {
             note(
-                "flotilla: a node ended with code \(dead.exitCode ?? 0): \(dead.arguments.joined(separator: " "))"
+                "flotilla: a node exited with code \(dead.exitCode ?? 0): \(dead.arguments.joined(separator: " "))"
             )
             note("its log is in \(dataDir)")
             throw Exit.failed

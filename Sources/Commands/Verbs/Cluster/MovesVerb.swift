@@ -6,13 +6,13 @@ internal import Keyspace
 extension ControllerVerb {
     struct Moves: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "moves", abstract: "Print what is on the move and how far it is, and what has arrived lately.",
+            commandName: "moves", abstract: "Print running and recently completed migrations.",
             discussion: """
-                COPIED is of the member that has got farthest, and BEHIND what has changed at the source since. OUTAGE is for \
-                how long nobody served the shard.
+                COPIED is the progress of the most advanced target replica. BEHIND is the size of the changes \
+                still to copy. OUTAGE is how long the shard was unavailable.
                 """)
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "So many that have arrived, 0 to 1000.") var last = 10
+        @Option(help: "Number of completed migrations to list, 0 to 1000.") var last = 10
 
         func validate() throws { try require("--last", last, in: 0...1_000) }
 
@@ -104,7 +104,7 @@ private struct MovesOutput: Encodable {
     var text: String {
         var text = ""
         if moves.isEmpty {
-            text += "no shard is on the move\n"
+            text += "no shard is migrating\n"
         } else {
             text += tableText(
                 ["SHARD", "FROM", "TO", "PHASE", "STEP", "KEYS", "COPIED", "RATE", "BEHIND", "SINCE", "LEFT"],

@@ -137,7 +137,10 @@ extension NodeOutput {
     private static func clock(_ status: NodeStatus) -> String? {
         let seconds = status.clockAhead / 1000
         guard seconds != 0 else { return nil }
-        return "its clock has jumped \(seconds > 0 ? "ahead" : "back") by \(seconds.magnitude) s; set it right"
+        return """
+            its clock has jumped \(seconds > 0 ? "ahead" : "back") by \(seconds.magnitude) s; correct the system \
+            time
+            """
     }
 }
 

@@ -7,11 +7,11 @@ internal import Keyspace
 extension ControllerVerb {
     struct Pin: AsyncParsableCommand, ControllerChange {
         static let configuration = CommandConfiguration(
-            commandName: "pin", abstract: "Keep one shard in its group, or in another one, to which it moves.",
+            commandName: "pin", abstract: "Pin a shard to a group, migrating it if necessary.",
             discussion: "Joins, leaves, weights and rebalancing leave it there until `unpin`.")
         @OptionGroup var cluster: ClusterOptions
         @Argument var shard: ShardID
-        @Argument(help: "Where it is to be; default: where it is, or where it is going.") var gid: GroupID?
+        @Argument(help: "The group (default: the current owner or migration target).") var gid: GroupID?
 
         func validate() throws {
             if gid == GroupID.none { throw ValidationError("Gid 0 means \"no group\"; leave it out, or name one.") }
@@ -29,7 +29,7 @@ extension ControllerVerb {
 
     struct Unpin: AsyncParsableCommand, ControllerChange {
         static let configuration = CommandConfiguration(
-            commandName: "unpin", abstract: "Let shards be moved by balancing again.")
+            commandName: "unpin", abstract: "Unpin shards so that rebalancing can move them.")
         @OptionGroup var cluster: ClusterOptions
         @Argument var shards: [ShardID]
 
@@ -41,13 +41,13 @@ extension ControllerVerb {
 
     struct Weight: AsyncParsableCommand, ControllerChange {
         static let configuration = CommandConfiguration(
-            commandName: "weight", abstract: "Give groups other parts of the shards: GID=WEIGHT for each.",
+            commandName: "weight", abstract: "Set groups' relative shares of the shards: GID=WEIGHT.",
             discussion: """
-                Every group begins with weight 1. One with 2 gets twice as many shards, one with 0.5 half as many. With 0 it \
-                gets none, and those that it has move away, but for what is pinned to it.
+                The default weight is 1. A group with weight 2 gets twice as many shards. A group with weight 0 \
+                keeps only its pinned shards.
                 """)
         @OptionGroup var cluster: ClusterOptions
-        @Argument(help: "0 to 1000, with at most three places behind the point.") var weights: [String]
+        @Argument(help: "0 to 1000, with at most three decimal places.") var weights: [String]
 
         func validate() throws { _ = try weighing() }
 
@@ -65,8 +65,8 @@ extension ControllerVerb {
 
     struct Drain: AsyncParsableCommand, ControllerChange {
         static let configuration = CommandConfiguration(
-            commandName: "drain", abstract: "Empty groups, which stay in the shard map: the same as weight 0.",
-            discussion: "`weight GID=1` fills one again; `leave` removes it.")
+            commandName: "drain", abstract: "Move all unpinned shards off groups by setting their weight to 0.",
+            discussion: "The group stays in the shard map. Undo with `weight GID=1`, or remove it with `leave`.")
         @OptionGroup var cluster: ClusterOptions
         @Argument var gids: [GroupID]
 
@@ -87,6 +87,6 @@ private func keptText(_ gids: [GroupID], _ config: HeldMap) -> String {
     return gids.compactMap { gid in
         let kept = map.pinned.sorted().filter { map.destination($0) == gid }
         guard !kept.isEmpty else { return nil }
-        return "group \(gid) keeps what is pinned to it: shards \(kept.map(\.description).joined(separator: ", "))"
+        return "group \(gid) keeps its pinned shards \(kept.map(\.description).joined(separator: ", "))"
     }.joined(separator: "; ")
 }

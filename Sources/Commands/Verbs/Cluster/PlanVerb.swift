@@ -8,25 +8,25 @@ extension ControllerVerb {
     struct Plan: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "plan",
-            abstract: "Print what joins, leaves and weights would move, and why, and change nothing.",
-            discussion: "Several at once are planned as if they were said in this order: joins, weights, leaves.")
+            abstract: "Preview the migrations that a join, leave or weight change would cause.",
+            discussion: "Combined changes are planned in this order: joins, weights, leaves.")
         @OptionGroup var cluster: ClusterOptions
         @Option(parsing: .upToNextOption, help: "Groups that would join: GID=HOST:PORT,… for each.")
         var join: [String] = []
         @Option(parsing: .upToNextOption, help: "Groups that would leave.") var leave: [GroupID] = []
-        @Option(parsing: .upToNextOption, help: "Groups' other weights: GID=WEIGHT for each.") var weight: [String] = []
-        @Option(parsing: .upToNextOption, help: "Groups that would be emptied.") var drain: [GroupID] = []
+        @Option(parsing: .upToNextOption, help: "New weights: GID=WEIGHT for each.") var weight: [String] = []
+        @Option(parsing: .upToNextOption, help: "Groups that would be drained.") var drain: [GroupID] = []
 
         func validate() throws {
             if try change() == PlacementChange() {
-                throw ValidationError("Say what is planned: --join, --leave, --weight or --drain.")
+                throw ValidationError("Give a change to plan: --join, --leave, --weight or --drain.")
             }
         }
 
         private func change() throws -> PlacementChange {
             var weights = try groupWeights(weight)
             for gid in drain where weights.updateValue(.zero, forKey: gid) ?? .zero != .zero {
-                throw ValidationError("Group \(gid) is to be drained, and has another weight besides.")
+                throw ValidationError("Group \(gid) appears in both --drain and --weight; give only one.")
             }
             return PlacementChange(joining: try groupAddresses(join), leaving: leave, weighing: weights)
         }

@@ -7,16 +7,17 @@ import Server
 struct RESPArguments: ParsableArguments {
     @Option(
         help:
-            "Serve Redis' clients on this port of the same address, 0 to 65535; 0: the system chooses (see docs/redis.md)."
+            "Serve Redis clients on this port, 0 to 65535; 0 picks a free port (see docs/guides/redis.md)."
     )
     var respPort: Int?
     @Option(
-        help: "Redis' clients must say the password that is the first line of this file.", transform: ArgumentText.plain
+        help: "Require Redis clients to authenticate with the password on this file's first line.",
+        transform: ArgumentText.plain
     )
     var respPasswordFile: String?
-    @Flag(help: "Answer Redis' clients for the keys of all groups, so that they need not know of a cluster.")
+    @Flag(help: "Forward Redis commands to the owning group, for clients without cluster support.")
     var respProxy = false
-    @Flag(help: "Let Redis' clients delete all keys of this node, with FLUSHALL.") var respFlush = false
+    @Flag(help: "Allow FLUSHALL and FLUSHDB, which delete all keys that this node serves.") var respFlush = false
 
     func validate() throws {
         if let respPort { try require("--resp-port", respPort, in: ArgumentLimits.port) }
@@ -41,7 +42,7 @@ struct RESPArguments: ParsableArguments {
         }
         let line = Array(text.prefix { $0 != 0x0A && $0 != 0x0D })
         guard !line.isEmpty, line.count <= 512 else {
-            note("flotilla: the first line of \(path) is no password; write 1 to 512 bytes into it")
+            note("flotilla: the first line of \(path) is not a valid password; it must have 1 to 512 bytes")
             throw Exit.usage
         }
         return line

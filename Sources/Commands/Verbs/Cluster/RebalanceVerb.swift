@@ -8,11 +8,14 @@ extension ControllerVerb {
     struct Rebalance: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rebalance",
-            abstract: "Move shards until every group has its part of them, of their bytes, or of the requests.",
+            abstract: "Balance groups by shard count, data size or request rate.",
             discussion: """
-                The moves are made one after another (--at-once), the largest shards first, and the command waits for them. It \
-                may be interrupted: what has begun ends by itself, and nothing else begins. Pinned shards stay. What is \
-                spread by bytes or load is as any move by hand: the next join or leave goes by numbers of shards.
+                Migrates the largest shards first and waits for completion. Pinned shards stay. If interrupted, \
+                running migrations finish and no new ones start. The next join or leave balances by shard count \
+                again.
+
+                Example:
+                  flotilla controller rebalance --by bytes --dry-run
                 """)
 
         enum Measure: String, ExpressibleByArgument, CaseIterable {
@@ -20,12 +23,12 @@ extension ControllerVerb {
         }
 
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "What is spread: count (shards), bytes, or load (requests).") var by = Measure.count
-        @Option(help: "Moves at the same time in the whole cluster, 1 to 64.") var atOnce = 1
-        @Option(help: "Leave groups alone that are so near to their part of bytes or load, 1 to 100 percent.")
+        @Option(help: "Quantity to balance: count (shards), bytes, or load (requests).") var by = Measure.count
+        @Option(help: "Maximum concurrent migrations in the cluster, 1 to 64.") var atOnce = 1
+        @Option(help: "Tolerated deviation from a group's share of bytes or load, 1 to 100 percent.")
         var within = 20
-        @Option(help: "Count requests for so many seconds, 1 to 3600.") var sample = 5
-        @Flag(help: "Print the moves, and make none.") var dryRun = false
+        @Option(help: "Seconds to sample the request rate, 1 to 3600.") var sample = 5
+        @Flag(help: "Print the plan without executing it.") var dryRun = false
 
         /// Fewer requests say nothing about the next ones.
         private static let requestsMin: UInt64 = 100
@@ -79,7 +82,7 @@ extension ControllerVerb {
                 let sizes = ShardSizes.requests(between: first, and: try await look(map))
                 let sum = sizes.values.reduce(UInt64(0)) { $0 &+ $1 }
                 guard sum >= Self.requestsMin else {
-                    note("\(sum) requests in \(sample) s are too few to go by; --sample counts for longer")
+                    note("\(sum) requests in \(sample) s are too few to estimate the load; raise --sample")
                     return RebalanceOutput(map, [], by, sizes: sizes)
                 }
                 return output(map, sizes)
@@ -97,7 +100,7 @@ extension ControllerVerb {
                 let found = await nodeStatuses(group.addresses, gid: gid).compactMap(\.status).filter { $0.gid == gid }
                 guard found.contains(where: { $0.role == .leader }) else {
                     note(
-                        "flotilla: no leader of group \(gid) answers, so what it carries isn't known; nothing is moved")
+                        "flotilla: no leader of group \(gid) answers, so its load is unknown; nothing is moved")
                     throw Exit.unavailable
                 }
                 nodes += found

@@ -11,25 +11,31 @@ extension EngineKind: ExpressibleByArgument {}
 
 /// What both kinds of nodes are told, and how they run: until a signal, or until they can't.
 struct ServeArguments: ParsableArguments {
-    @Option(help: "The node's number: its place in --cluster, from 0.") var id: UInt64
+    @Option(help: "Node ID: its zero-based position in --cluster.") var id: UInt64
     @Option(help: "Addresses of the group's nodes, HOST:PORT,…") var cluster: String
-    @Option(help: "Directory of this node alone.", transform: ArgumentText.plain) var db: String
+    @Option(help: "This node's data directory.", transform: ArgumentText.plain) var db: String
     @Option(help: "rocksdb, lmdb or sqlite.") var engine: EngineKind = .rocksdb
-    @Option(help: "Where to listen, IP:PORT (default: the node's address in --cluster).") var listen: String?
-    @Option(help: "Applied log entries kept for followers that are behind.")
+    @Option(help: "Bind address, IP:PORT (default: the node's address in --cluster).") var listen: String?
+    @Option(help: "Applied log entries to retain for lagging followers.")
     var retain: UInt64 = 10_000
     @Option(
         help:
-            "Serve /metrics, /healthz and /readyz on this port of the same address, 0 to 65535; 0: the system chooses.")
+            "Serve /metrics, /healthz and /readyz on this port, 0 to 65535; 0 picks a free port.")
     var httpPort: Int?
     @Option(
         help:
-            "MiB of requests and answers that may be held at once, 256 to 1048576 (default: an eighth of the memory, at most 4096)."
+            """
+            Memory limit for requests and responses in MiB, 256 to 1048576 (default: an eighth of memory, at most \
+            4096).
+            """
     )
     var memoryBudget: Int?
     @Option(
         help:
-            "MiB a second that all copies of shards and snapshots to and from this node take at most together, 1 to 1048576 (default: what they can)."
+            """
+            Combined rate limit for this node's shard and snapshot transfers in MiB/s, 1 to 1048576 (default: \
+            unlimited).
+            """
     )
     var moveRate: Int?
     @OptionGroup var doors: DoorArguments
@@ -52,8 +58,11 @@ struct ServeArguments: ParsableArguments {
     }
 
     func validate() throws {
-        if Logger.Level(rawValue: logLevel) == nil { throw ValidationError("There is no log level \"\(logLevel)\".") }
-        if engine == .memory { throw ValidationError("A server wants rocksdb, lmdb or sqlite.") }
+        if Logger.Level(rawValue: logLevel) == nil {
+            throw ValidationError(
+                "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
+        }
+        if engine == .memory { throw ValidationError("A server's --engine must be rocksdb, lmdb or sqlite.") }
         let nodes = try addressList(cluster, "--cluster")
         guard id < UInt64(nodes.count) else {
             throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
@@ -69,13 +78,13 @@ struct ServeArguments: ParsableArguments {
         let endpoint = try options.validated()
         var doors = [Door(endpoint, to: "read and change everything")]
         if let port = options.httpPort {
-            doors.append(Door(Address(host: endpoint.host, port: port), to: "see how the node is"))
+            doors.append(Door(Address(host: endpoint.host, port: port), to: "read the node's metrics"))
         }
         if let port = options.respPort {
             let address = Address(host: endpoint.host, port: port)
             doors.append(
                 Door(
-                    address, to: "use Redis' commands", asksForPassword: options.respPassword != nil,
+                    address, to: "run Redis commands", asksForPassword: options.respPassword != nil,
                     passwordOption: "--resp-password-file"))
         }
         return doors

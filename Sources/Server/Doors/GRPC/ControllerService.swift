@@ -90,7 +90,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     func leave(request: Flotilla_V1_LeaveRequest, context: ServerContext) async throws -> Flotilla_V1_ConfigResponse {
         guard request.gids.count <= Limits.groupsMax else {
             throw KvError(
-                .invalidArgument, "leave names \(request.gids.count) groups; at most \(Limits.groupsMax) are taken")
+                .invalidArgument, "leave names \(request.gids.count) groups; the limit is \(Limits.groupsMax)")
         }
         return try await execute(.leave(request.gids.map { GroupID($0) }), request.requestID)
     }
@@ -99,18 +99,20 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         let shard = ShardID(request.shard)
         guard request.abort else {
             guard !request.force, !request.acceptLoss else {
-                throw KvError(.invalidArgument, "only the end of a move is forced; set abort besides")
+                throw KvError(.invalidArgument, "force requires abort; set both")
             }
             return try await execute(.move(shard: shard, to: GroupID(request.gid)), request.requestID)
         }
         guard request.gid == 0 else {
-            throw KvError(.invalidArgument, "a move that is aborted names no group; leave gid out")
+            throw KvError(.invalidArgument, "an abort takes no target group; leave gid out")
         }
         guard request.force == request.acceptLoss else {
             throw KvError(
                 .invalidArgument,
-                "by force, what the target of shard \(shard)'s move has acknowledged since it took the shard over is lost; "
-                    + "set accept_loss with force, or neither")
+                """
+                a forced abort loses the writes that the target acknowledged after activating shard \(shard); set \
+                accept_loss with force, or neither
+                """)
         }
         if request.force, try await !hasAnswered(request.requestID) { try await checkTargetIsLost(of: shard) }
         return try await execute(.abort(shard: shard, isForced: request.force), request.requestID)
@@ -123,7 +125,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
             let target = map.groups[move.to]
         else { return }
         let source = move.from == .none ? map[shard].gid : move.from
-        let ifSourceIsLost = "if the source is lost, say `controller give-up \(source)`"
+        let ifSourceIsLost = "if the source is lost, run `controller give-up \(source)`"
         try await node.checkIsLost(
             move.to, target,
             remedy: move.phase == .collecting ? ifSourceIsLost : "--abort ends the move, and " + ifSourceIsLost)
@@ -163,7 +165,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         let gid = GroupID(request.gid)
         if try await !hasAnswered(request.requestID), let group = try await knownMap()?.groups[gid] {
             try await node.checkIsLost(
-                gid, group, remedy: "start its other nodes, or go on with one by `group recover`")
+                gid, group, remedy: "start its other nodes, or recover one with `group recover`")
         }
         return try await execute(.giveUp(gid), request.requestID)
     }

@@ -121,11 +121,11 @@ private final class CallDesk: Sendable {
             }
         }
         guard isGRPC else { return .refused([":status": "415"]) }
-        guard isPost else { return refused(RPCError(code: .invalidArgument, message: "a call's method is POST")) }
+        guard isPost else { return refused(RPCError(code: .invalidArgument, message: "gRPC requires the POST method")) }
         guard isPlain else {
             return refused(
                 RPCError(
-                    code: .unimplemented, message: "compressed messages aren't taken; send them as they are",
+                    code: .unimplemented, message: "compressed messages are not supported; disable compression",
                     metadata: ["grpc-accept-encoding": "identity"]))
         }
         guard let route = routes[path] else {

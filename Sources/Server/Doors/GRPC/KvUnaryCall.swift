@@ -83,5 +83,5 @@ final class KvUnaryCall: StreamSpeaker {
 }
 
 extension RPCError {
-    static let notOneRequest = RPCError(code: .invalidArgument, message: "a call has one request")
+    static let notOneRequest = RPCError(code: .invalidArgument, message: "a unary call takes exactly one request")
 }

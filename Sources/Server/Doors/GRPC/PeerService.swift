@@ -30,7 +30,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response: RPCWriter<Flotilla_V1_RaftAcknowledgement>, context: ServerContext
     ) async throws {
         throw RPCError(
-            code: .internalError, message: "Raft's messages are taken on the event loop, and never come here")
+            code: .internalError, message: "a Raft message reached the wrong handler")
     }
 
     func identify(
@@ -75,9 +75,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         if GroupID(request.gid) != node.options.gid
             || !(node.clusterID.isEmpty || request.clusterID.array == node.clusterID)
         {
-            response.reason = "the snapshot is of another group or cluster"
+            response.reason = "the snapshot belongs to another group or cluster"
         } else if request.toIncarnation.array != node.incarnation.bytes {
-            response.reason = "the snapshot is for an earlier life of this node; its disk was lost"
+            response.reason = "the snapshot is for an earlier incarnation of this node; its disk was lost"
         } else if let reason = try await node.fetchSnapshot(
             from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
         {
@@ -186,10 +186,10 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     ) async throws -> Flotilla_V1_StageShardResponse {
         let target = try needMoves().target
         guard GroupID(request.gid) == node.options.gid, request.clusterID.array == node.clusterID else {
-            throw KvError(.failedPrecondition, "this node is of another group or cluster")
+            throw KvError(.failedPrecondition, "this node belongs to another group or cluster")
         }
         guard request.toIncarnation.array == node.incarnation.bytes else {
-            throw KvError(.failedPrecondition, "this is another life of the node; its disk was lost")
+            throw KvError(.failedPrecondition, "the node has a different incarnation; its disk was lost")
         }
         var order = StageOrder(
             shard: ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch),

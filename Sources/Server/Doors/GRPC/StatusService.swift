@@ -40,7 +40,7 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
         }
         guard !request.hasGid || request.gid == node.options.gid.rawValue else {
             throw KvError(
-                .failedPrecondition, "this node is of group \(node.options.gid), not of group \(request.gid)")
+                .failedPrecondition, "this node belongs to group \(node.options.gid), not group \(request.gid)")
         }
         return try await node.change(change).wire
     }

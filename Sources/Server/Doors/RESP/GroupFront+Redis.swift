@@ -20,7 +20,7 @@ extension GroupFront {
         // Where others know this node, which may listen on all of its addresses.
         let host = Address(options.address)?.host ?? endpoint.host
         node.servesRESP(at: Address(host: host, port: listener.endpoint.port))
-        node.log.info("serves Redis' clients on \(listener.endpoint)")
+        node.log.info("serving Redis clients on \(listener.endpoint)")
         return listener
     }
 }

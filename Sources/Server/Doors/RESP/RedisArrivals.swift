@@ -42,7 +42,7 @@ final class RedisArrivals: ResponseSink {
             switch response.result {
             case .transacted(let outcome): .success(outcome)
             case .failed(let error): .failure(error)
-            default: .failure(KvError(.internal, "a transaction was answered as something else"))
+            default: .failure(KvError(.internal, "unexpected response type for a transaction"))
             }
         count(Int(response.id), .outcome(result))
     }

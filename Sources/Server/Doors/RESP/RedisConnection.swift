@@ -171,7 +171,7 @@ final class RedisConnection: ChannelInboundHandler {
         progress.receivedBytes += arrived.readableBytes
         arrived.withUnsafeReadableBytes { decoder.receive($0) }
         if heldBytes > Self.freeBytes, desk.memory.refuses(holder) {
-            add(.error("OOM too much is held for clients; try again later"))
+            add(.error("OOM the client memory budget is exhausted; retry later"))
             isEnding = true
         }
     }

@@ -179,11 +179,11 @@ final class RedisDesk: Sendable {
     private func flush() async throws -> RESPValue {
         guard front.node.options.respFlush else {
             return .error(
-                "NOPERM this node doesn't delete all of its keys; start it with --resp-flush if that is meant")
+                "NOPERM flushing is disabled; start the node with --resp-flush to allow it")
         }
         guard proxy == nil else {
             return .error(
-                "ERR this node answers for all others, and would delete only its own keys; ask each node without it")
+                "ERR flushing is not supported with --resp-proxy, because it would delete only this node's keys")
         }
         // One that is frozen for a move is refused, and who asks hears that not all is done.
         for shard in try await shards(where: { $0 != .gone }) {
@@ -193,7 +193,7 @@ final class RedisDesk: Sendable {
                 switch try await front.node.propose(GroupCommand.clear(shard, after: key).encoded, isUrgent: false) {
                 case .cleared(let through): last = through
                 case .refused(let refusal): throw front.error(refusal)
-                default: throw KvError(.internal, "the log answered another question")
+                default: throw KvError(.internal, "the state machine returned an unexpected result type")
                 }
             }
         }
@@ -202,7 +202,7 @@ final class RedisDesk: Sendable {
 
     private func cluster(_ question: ClusterQuestion) async throws -> RESPValue {
         guard var map = front.map else {
-            throw KvError(.unavailable, "this node has not heard of the shard map yet")
+            throw KvError(.unavailable, "this node has not received the shard map yet")
         }
         // Clients that were sent to a shard's new group ask for the whole picture then.
         for shard in map.shardIDs {
@@ -312,11 +312,11 @@ final class RedisDesk: Sendable {
         case .page(let pairs, let more): return (pairs.map(\.key), more)
         case .failed(let error) where error.code == .wrongGroup: return nil
         case .failed(let error): throw error
-        default: throw KvError(.internal, "a scan was answered as something else")
+        default: throw KvError(.internal, "unexpected response type for a scan")
         }
     }
 
-    private static let noRoom = RESPValue.error("OOM too much is held for clients; try again later")
+    private static let noRoom = RESPValue.error("OOM the client memory budget is exhausted; retry later")
 
     private func list(
         _ pattern: Glob?, limit: Int? = nil, only slot: Int? = nil, counts: (Int) -> Bool,
@@ -332,7 +332,7 @@ final class RedisDesk: Sendable {
                     if let limit, found.count >= limit { return .array(found) }
                     bytes += key.count + 48
                     guard bytes <= Self.listBytesMax else {
-                        return .error("ERR too many keys for one answer; use SCAN")
+                        return .error("ERR too many keys for one reply; use SCAN")
                     }
                     found.append(.bytes(key))
                 }
