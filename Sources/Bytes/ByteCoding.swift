@@ -1,7 +1,7 @@
 // Every log entry, row and message passes through here, from many modules: the methods are inlinable, so that each of
 // them is made for its caller's types.
 
-/// Appends fixed-width little-endian numbers, varints and length-prefixed bytes (docs/formats.md).
+/// Appends fixed-width little-endian numbers, varints and length-prefixed bytes (docs/reference/formats.md).
 public struct ByteWriter: Sendable {
     /// Adds to what a writer has, and changes nothing of that.
     public typealias Appending = (inout ByteWriter) -> Void

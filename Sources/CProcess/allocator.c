@@ -1,7 +1,7 @@
 #include "process.h"
 
 // Linked for its own sake: a program that names it takes its memory from jemalloc instead of the C library
-// (docs/adr/0040-memory-from-jemalloc.md).
+// (decision 0040).
 //
 // Two arenas instead of four for each processor: threads here pass on what they have made, and what each arena keeps for
 // itself adds up.

@@ -11,7 +11,7 @@ public struct GroupCopy: Sendable {
     public var gid: GroupID
     public var id: UInt64
     public var source: Source
-    /// A snapshot header (docs/formats.md).
+    /// A snapshot header (docs/reference/formats.md).
     public var header: [UInt8]
     /// JSON, one for each family.
     public var manifests: [[UInt8]]

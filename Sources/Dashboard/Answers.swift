@@ -3,7 +3,7 @@ internal import DashboardModel
 internal import FoundationEssentials
 internal import HTTPService
 
-/// A request that can't be answered as asked; see `docs/dashboard.md`, "Errors".
+/// A request that can't be answered as asked; see `docs/reference/dashboard-api.md`, "Errors".
 struct APIError: Error {
     var code: ErrorReport.Code
     var message: String

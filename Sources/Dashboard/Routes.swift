@@ -8,7 +8,7 @@ internal import Keyspace
 internal import Sharding
 internal import Synchronization
 
-/// The API of `docs/dashboard.md`, and the pages.
+/// The API of `docs/reference/dashboard-api.md`, and the pages.
 struct Routes: Sendable {
     let observer: Observer
     let view: ClusterView

@@ -74,7 +74,7 @@ public struct ContentHash: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// CRC-32C (Castagnoli), as `docs/formats.md` uses it.
+/// CRC-32C (Castagnoli), as `docs/reference/formats.md` uses it.
 public func crc32c(_ bytes: UnsafeRawBufferPointer, continuing seed: UInt32 = 0) -> UInt32 {
     flotilla_crc32c(seed, bytes.baseAddress, bytes.count)
 }

@@ -64,7 +64,7 @@ public struct FamilyManifest: Sendable, Equatable, Codable {
     }
 }
 
-/// Names of export formats (docs/formats.md, "Exported families").
+/// Names of export formats (docs/reference/formats.md, "Exported families").
 public enum ChunkFormat {
     /// Sorted runs of at most 1 MiB with a block CRC-32C, readable by every engine. LMDB's own form of a family
     /// in motion is a sorted run too, so it has no other.

@@ -1,7 +1,7 @@
 #if LMDB || SQLite
     internal import Bytes
 
-    /// What one transaction adds to a `Journal`, as it lies in the file (docs/formats.md, "The journal").
+    /// What one transaction adds to a `Journal`, as it lies in the file (docs/reference/formats.md, "The journal").
     struct JournalSegment {
         /// The buffers live as long as the call that shows them.
         enum Record {

@@ -1,4 +1,4 @@
-/// The portable chunk: a sorted run of records that every engine can read (docs/formats.md).
+/// The portable chunk: a sorted run of records that every engine can read (docs/reference/formats.md).
 ///
 ///     "FCK1" | record count u32 | body length u32 | CRC-32C of the body u32 | body
 ///     body: for each record varint key length, varint value length, key, value

@@ -95,7 +95,7 @@ public protocol ReadSnapshot: ReadView, Sendable {
 public enum CursorContents: Sendable {
     case pairs
     /// Keys alone. Values are shown empty, and are neither copied nor verified; what an engine can leave on the disk of
-    /// them stays there (docs/engines.md).
+    /// them stays there (docs/internals/storage.md).
     case keys
 }
 

@@ -1,4 +1,4 @@
-/// What a client asks of a group, whatever protocol brought it (docs/storage-and-rpc.md).
+/// What a client asks of a group, whatever protocol brought it (docs/guides/grpc.md).
 public struct KvRequest: Sendable, Equatable {
     public enum Operation: Sendable, Equatable {
         case get(key: [UInt8])

@@ -1,6 +1,6 @@
 public import Bytes
 
-/// Keeps moves from starting while somebody copies the cluster (docs/adr/0019-moves-are-held-in-the-log.md).
+/// Keeps moves from starting while somebody copies the cluster (decision 0019).
 ///
 /// It is a lease by log time: its holder prolongs it, and it ends by itself when the holder is gone. What would have moved
 /// meanwhile waits here, or in the map's pending balance, and starts at the end.

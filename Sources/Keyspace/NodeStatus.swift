@@ -260,7 +260,7 @@ public struct ShardStatus: Sendable, Equatable {
     public var reads: UInt64
     public var writes: UInt64
     /// Of an exact status only: the log index that it is of, and the content hashes of keys and of sessions in the text
-    /// form of docs/formats.md.
+    /// form of docs/reference/formats.md.
     public var exact: Exact?
 
     public struct Exact: Sendable, Equatable {

@@ -2,7 +2,7 @@ internal import Bytes
 package import RaftLog
 
 /// Requests of one kind that wait for those before them: callers are then served in few large batches, each with its messages
-/// and syncs, instead of many small ones (docs/adr/0033-proposals-gather-behind-those-on-their-way.md).
+/// and syncs, instead of many small ones (decision 0033).
 ///
 /// Proposals wait for entries of the log, reads for rounds in which the leader is confirmed.
 package struct Gathering<Request: Sendable>: Sendable {

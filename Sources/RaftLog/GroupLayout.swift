@@ -1,7 +1,7 @@
 public import Bytes
 public import Engines
 
-/// Where a group's rows lie in the engine (docs/formats.md, "Group").
+/// Where a group's rows lie in the engine (docs/reference/formats.md, "Group").
 ///
 /// The meta family holds, by their first byte, rows that are this replica's own and rows that are replicated;
 /// a Raft snapshot carries the replicated ones and never touches the others.

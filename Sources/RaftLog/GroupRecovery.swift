@@ -162,7 +162,7 @@ extension Entry {
     }
 }
 
-/// That a membership was made by force, in the survivor's own rows for ever (docs/formats.md, "Recovery note").
+/// That a membership was made by force, in the survivor's own rows for ever (docs/reference/formats.md, "Recovery note").
 public struct RecoveryNote: Sendable, Equatable {
     /// Unix milliseconds.
     public var time: Milliseconds

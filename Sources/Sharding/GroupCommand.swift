@@ -284,7 +284,7 @@ extension SessionStamp {
     }
 }
 
-/// As a session's row keeps it (docs/formats.md).
+/// As a session's row keeps it (docs/reference/formats.md).
 extension KeyReply {
     /// With the number before it: each is a byte and at most one number of 10.
     static let encodedBytesMax = 21

@@ -29,7 +29,7 @@ enum MoveVerdict {
 }
 
 /// The decisions of a group's log, which stand for ever in as few rows as that takes
-/// (docs/adr/0030-of-decisions-the-last-are-kept.md): of each shard the last activation, and the last rejection after it.
+/// (decision 0030): of each shard the last activation, and the last rejection after it.
 extension GroupMachine {
     /// Rows that one decision removes at most. There are more only where an earlier program has kept them all.
     static let decisionsForgottenAtOnce = 64

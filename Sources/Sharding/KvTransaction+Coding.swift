@@ -1,7 +1,7 @@
 package import Bytes
 package import Keyspace
 
-/// A transaction as the log has it (docs/formats.md).
+/// A transaction as the log has it (docs/reference/formats.md).
 extension KvTransaction {
     package func encode(to writer: inout ByteWriter) {
         writer.byte(isAllOrNothing ? 1 : 0)

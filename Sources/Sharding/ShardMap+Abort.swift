@@ -1,7 +1,7 @@
 package import Keyspace
 
 /// How moves end that don't arrive, and what becomes of shards whose group is lost
-/// (docs/adr/0028-a-move-ends-where-it-is-decided.md).
+/// (decision 0028).
 extension ShardMap {
     /// An operator wants the move to end. Who decides is the target's log, as ever, or the source's as long as it hasn't
     /// frozen the shard; the map only says that they are to reject it.

@@ -1,4 +1,4 @@
-"""One check for each promise of the README and the issues. Each takes the engine it runs on."""
+"""One check for each promise of the documentation. Each takes the engine it runs on."""
 
 import hashlib
 import json

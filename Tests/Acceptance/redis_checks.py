@@ -587,7 +587,7 @@ def redis_clients_hear_what_redis_says(engine):
         different += described_otherwise(port, door)
         require(not different, f"{len(different)} answers differ: " + "; ".join(different[:12]))
         absent, named = absent_commands(port, door), commands_said_to_be_absent()
-        require(absent == named, f"docs/redis.md doesn't say why {sorted(absent - named)} aren't there, "
+        require(absent == named, f"docs/reference/redis-commands.md doesn't say why {sorted(absent - named)} aren't there, "
                                  f"and says it of {sorted(named - absent)}, which are")
         # Who has said everything and ends his side is still answered.
         for speech in SPEECHES:
@@ -679,8 +679,8 @@ def absent_commands(theirs, ours):
 
 
 def commands_said_to_be_absent():
-    with open(os.path.join(ROOT, "docs", "redis.md")) as file:
-        rows = file.read().partition("| absent |")[2].partition("\n\n")[0].split("\n")[2:]
+    with open(os.path.join(ROOT, "docs", "reference", "redis-commands.md")) as file:
+        rows = file.read().partition("| Unsupported |")[2].partition("\n\n")[0].split("\n")[2:]
     found = set()
     for row in rows:
         for name, below in re.findall(r"`([^`]+)`(?: \(`([^`]+)`\))?", row.split(" | ")[0]):

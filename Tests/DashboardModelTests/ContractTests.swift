@@ -3,7 +3,7 @@ import Foundation
 import Keyspace
 import Testing
 
-/// docs/dashboard.md, field by field: each object has exactly these names, also when everything is unknown.
+/// docs/reference/dashboard-api.md, field by field: each object has exactly these names, also when everything is unknown.
 @Suite struct ContractTests {
     private func expect(
         _ value: Any?, _ names: String, sourceLocation: SourceLocation = #_sourceLocation

@@ -1,6 +1,6 @@
 public import Keyspace
 
-/// What the dashboard answers: the objects of docs/dashboard.md, field by field. Whoever encodes them sorts the keys,
+/// What the dashboard answers: the objects of docs/reference/dashboard-api.md, field by field. Whoever encodes them sorts the keys,
 /// so that the same state gives the same bytes.
 public enum Answer {}
 

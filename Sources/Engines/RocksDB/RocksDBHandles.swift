@@ -69,7 +69,7 @@
         deinit { rocksdb_column_family_handle_destroy(raw) }
     }
 
-    /// Each choice has its reason, and the figure that it changed, in docs/engines.md.
+    /// Each choice has its reason, and the figure that it changed, in docs/internals/storage.md.
     package enum RocksOptions {
         /// All families share this budget of memory for writes; the largest is flushed when it is used up.
         package static let writeBufferBudgetBytes = 40 << 20

@@ -3,7 +3,7 @@ public import Engines
 internal import FoundationEssentials
 public import RaftLog
 
-/// A snapshot of one group or a backup of a cluster, opened for reading (docs/formats.md, "Archive").
+/// A snapshot of one group or a backup of a cluster, opened for reading (docs/reference/formats.md, "Archive").
 ///
 ///     MANIFEST.json       what it holds, with a checksum of every file
 ///     SEAL                written last: checksum of the manifest

@@ -1,7 +1,7 @@
 public import Engines
 internal import Keyspace
 
-/// What an archive holds: the file `MANIFEST.json` (docs/formats.md, "Archive").
+/// What an archive holds: the file `MANIFEST.json` (docs/reference/formats.md, "Archive").
 public struct ArchiveManifest: Codable, Sendable, Equatable {
     /// The format of archives whose groups are all below cluster version 3. Release 70b7754 reads it.
     public static let formatOldest: Int = 1

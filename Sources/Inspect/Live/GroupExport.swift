@@ -13,7 +13,7 @@ public protocol GroupExport: Sendable {
     var engine: EngineKind { get }
     /// "leader": everything that was acknowledged before is in. "follower": what that node had applied.
     var servedAs: String { get }
-    /// A snapshot header (docs/formats.md).
+    /// A snapshot header (docs/reference/formats.md).
     var header: [UInt8] { get }
     /// One for each family of the header, in portable chunks.
     var manifests: [FamilyManifest] { get }

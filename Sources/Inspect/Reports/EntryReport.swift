@@ -3,7 +3,7 @@ public import Keyspace
 internal import RaftLog
 internal import Sharding
 
-/// One entry of a group's log, decoded (docs/inspect.md).
+/// One entry of a group's log, decoded (docs/operations/inspect.md).
 public struct EntryReport: Encodable, Sendable {
     public var index: UInt64
     public var term: UInt64

@@ -3,7 +3,7 @@ public import Keyspace
 internal import RaftLog
 internal import Sharding
 
-/// What a snapshot, backup or directory holds: `flotilla snapshot inspect`, and its JSON (docs/inspect.md).
+/// What a snapshot, backup or directory holds: `flotilla snapshot inspect`, and its JSON (docs/operations/inspect.md).
 public struct StoreReport: Encodable, Sendable {
     public var path: String
     public var kind: InspectedStore.Kind

@@ -1,4 +1,4 @@
-/// What `flotilla snapshot verify` found (docs/inspect.md).
+/// What `flotilla snapshot verify` found (docs/operations/inspect.md).
 public struct VerifyReport: Codable, Sendable, Equatable {
     public enum Verdict: String, Codable, Sendable {
         /// Every byte is what the seal was put on, and the contents agree with themselves.

@@ -9,7 +9,7 @@ internal import Synchronization
 internal import Telemetry
 
 /// What controller and group nodes have in common: a directory, an engine, one replica, and how it comes to
-/// take part. See `docs/architecture.md`, "Life of a node".
+/// take part. See `ARCHITECTURE.md`, "Node startup".
 final class Node<Machine: StateMachine>: Sendable {
     let options: ServeOptions
     let directory: NodeDirectory

@@ -213,7 +213,7 @@ struct ExportOffer: Sendable {
 
     /// Names the export in the calls that follow.
     var id: UInt64
-    /// Of a group: a snapshot header (docs/formats.md).
+    /// Of a group: a snapshot header (docs/reference/formats.md).
     var header: [UInt8]
     /// One for each family.
     var manifests: [FamilyManifest]

@@ -425,7 +425,7 @@ public struct MoveDriver: Sendable {
         }
     }
 
-    /// Moves that end without arriving (docs/adr/0028-a-move-ends-where-it-is-decided.md). What this group is to bring home
+    /// Moves that end without arriving (decision 0028). What this group is to bring home
     /// its log rejects, on a try of its own. What it is to hand over it keeps by its own word, as long as it isn't frozen.
     private mutating func endMoves(_ map: ShardMap, _ now: Milliseconds) {
         for (number, move) in homeward where move.phase.isEnding {

@@ -2,7 +2,7 @@ internal import Keyspace
 internal import RaftLog
 
 /// Which moves of a group end without arriving, and what its log must say of them
-/// (docs/adr/0028-a-move-ends-where-it-is-decided.md).
+/// (decision 0028).
 struct MoveEndings: Sendable {
     typealias Moves = [(shard: ShardID, move: ShardMap.Move)]
 

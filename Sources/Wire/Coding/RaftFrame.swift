@@ -20,7 +20,7 @@ public enum RaftFrame {
         }
     }
 
-    /// Around a message of one group, in the coding of docs/formats.md ("Raft message"), or around a piece of a long one.
+    /// Around a message of one group, in the coding of docs/reference/formats.md ("Raft message"), or around a piece of a long one.
     public struct Envelope: Sendable, Equatable {
         public var gid: GroupID
         public var isPiece: Bool

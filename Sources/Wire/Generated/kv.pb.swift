@@ -462,7 +462,7 @@ public nonisolated struct Flotilla_V1_CompareAndSet: Sendable {
   fileprivate var _value: Data? = nil
 }
 
-/// Steps on keys of one slot (docs/redis.md: equal {tags} keep keys together), taken together and in their order: nobody sees
+/// Steps on keys of one slot (docs/guides/redis.md: equal {tags} keep keys together), taken together and in their order: nobody sees
 /// what is between two of them.
 public nonisolated struct Flotilla_V1_Transaction: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the

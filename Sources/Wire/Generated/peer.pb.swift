@@ -94,7 +94,7 @@ public nonisolated struct Flotilla_V1_RaftEnvelope: Sendable {
 
   public var gid: UInt64 = 0
 
-  /// A message in the coding of docs/formats.md ("Raft message"). One of more than 256 KiB travels in pieces,
+  /// A message in the coding of docs/reference/formats.md ("Raft message"). One of more than 256 KiB travels in pieces,
   /// in order, so that a heartbeat can pass between them; `last_piece` ends it. At most one message of a
   /// stream is in pieces at a time.
   public var message: Data = Data()
@@ -216,7 +216,7 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
     set {what = .copy(newValue)}
   }
 
-  /// Forms in which the receiver takes families (docs/formats.md, "Exported families").
+  /// Forms in which the receiver takes families (docs/reference/formats.md, "Exported families").
   public var formats: [String] = []
 
   /// With shard: as it is frozen. Otherwise an earlier export will do, and the asker follows the changes since.
@@ -259,11 +259,11 @@ public nonisolated struct Flotilla_V1_Export: Sendable {
   /// Names the export in the calls that follow. It is kept for a minute after the last of them.
   public var id: UInt64 = 0
 
-  /// Of a group: position and membership, in the coding of docs/formats.md ("Snapshot header"). Of a shard: the index that
+  /// Of a group: position and membership, in the coding of docs/reference/formats.md ("Snapshot header"). Of a shard: the index that
   /// the source had applied, as a number.
   public var header: Data = Data()
 
-  /// One for each family: its manifest as JSON (docs/formats.md).
+  /// One for each family: its manifest as JSON (docs/reference/formats.md).
   public var manifests: [Data] = []
 
   /// Of a copy: whose state it is.
@@ -370,7 +370,7 @@ public nonisolated struct Flotilla_V1_IdentifyRequest: Sendable {
 
   public var from: UInt64 = 0
 
-  /// The sender's own incarnation and, once it has one, its bootstrap record (docs/formats.md).
+  /// The sender's own incarnation and, once it has one, its bootstrap record (docs/reference/formats.md).
   public var incarnation: Data = Data()
 
   public var bootstrap: Data = Data()
@@ -602,7 +602,7 @@ public nonisolated struct Flotilla_V1_ShardChangesPage: Sendable {
   public var isFrozen: Bool = false
 
   /// Of the rows, and of one with an empty key: shard, epoch and after of the question, through, is_all and is_frozen, each in 8 bytes,
-  /// big-endian. In the text form of docs/formats.md.
+  /// big-endian. In the text form of docs/reference/formats.md.
   public var checksum: String = String()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -640,7 +640,7 @@ public nonisolated struct Flotilla_V1_FrozenShard: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Content hashes in the text form of docs/formats.md.
+  /// Content hashes in the text form of docs/reference/formats.md.
   public var userHash: String = String()
 
   public var sessionHash: String = String()

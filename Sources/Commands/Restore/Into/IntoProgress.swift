@@ -5,7 +5,7 @@ internal import Inspect
 internal import Keyspace
 
 /// How far a restore into a live cluster has come: the file with which it goes on after an interruption
-/// (docs/formats.md, "Progress of a restore").
+/// (docs/reference/formats.md, "Progress of a restore").
 package struct IntoProgress: Equatable {
     /// Which restore it is of. Another one must not go on from here.
     package struct Job: Equatable {

@@ -15,7 +15,7 @@ import Synchronization
 ///
 /// No shard may be in the backup twice or not at all, so moves are held from before the controller is copied until every
 /// group has been. The hold is released before the seal is put on, and the controller takes the release only of a hold that
-/// was never lost: a backup during which a move could have begun is not sealed (docs/adr/0019-moves-are-held-in-the-log.md).
+/// was never lost: a backup during which a move could have begun is not sealed (decision 0019).
 struct LiveBackup: Sendable {
     var controllers: [String]
     var out: String

@@ -12,7 +12,7 @@ internal import Telemetry
 ///
 /// A client may rely on its commands being carried out one after the other. Writes that follow each other take their order
 /// from the log, and reads don't disturb each other: these are on their way together. Where one kind follows the other, it
-/// waits. What has to be tried again may be overtaken; docs/redis.md says by what.
+/// waits. What has to be tried again may be overtaken; docs/guides/redis.md says by what.
 final class RedisConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
