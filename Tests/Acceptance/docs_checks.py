@@ -1,0 +1,120 @@
+"""Checks the manual's links, reference pages and example commands."""
+
+import re
+import shlex
+import subprocess
+import tempfile
+from pathlib import Path
+
+from checks import check
+from harness import PROGRAM, ROOT, require
+
+REPOSITORY = Path(ROOT)
+FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
+
+PRELUDE = """
+set -euo pipefail
+ip link set lo up
+trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
+trap 'exit 143' TERM
+wait_until_ready() {
+  until grep -qs '^ready:' "$1"; do
+    kill -0 $! || { cat "$1"; exit 1; }
+    sleep 0.2
+  done
+}
+"""
+
+
+def prose(page: Path) -> str:
+    return FENCED_BLOCK.sub("", page.read_text())
+
+
+def code_blocks(page: str, language: str) -> str:
+    blocks = FENCED_BLOCK.findall((REPOSITORY / page).read_text())
+    text = "".join(body for kind, body in blocks if kind == language)
+    require(text, f"{page} has no {language} blocks")
+    return text
+
+
+def anchors(page: Path) -> set[str]:
+    headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings}
+
+
+def run_transcript(transcript: str) -> None:
+    """Runs each `$ ` line in one shell, and compares its output if the page shows any.
+
+    The pages use fixed ports, so the shell gets its own network namespace.
+    """
+    script = [PRELUDE]
+    for number, step in enumerate(("\n" + transcript).split("\n$ ")[1:]):
+        command, _, expected = step.rstrip("\n").partition("\n")
+        output = f"step{number}.out"
+        script.append(f"echo {shlex.quote('$ ' + command)}")
+        if command.endswith("&"):
+            script += [f"{command[:-1]} >{output} 2>&1 &", f"wait_until_ready {output}"]
+        else:
+            script.append(f"{{ {command}\n}} >{output}")
+        if expected:
+            script.append(f"diff - {output} <<<{shlex.quote(expected)}")
+    with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as directory:
+        Path(directory, "output").symlink_to(Path(PROGRAM).parent)
+        isolated = ["timeout", "400", "unshare", "--net", "--map-root-user"]
+        done = subprocess.run(
+            [*isolated, "bash", "-c", "\n".join(script)],
+            cwd=directory,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+    require(done.returncode == 0, f"exit {done.returncode}: {done.stdout[-1000:]}")
+
+
+@check(["rocksdb"])
+def docs_links_resolve(engine: str) -> None:
+    """External URLs are not fetched."""
+    broken = []
+    for pattern in ("*.md", "docs/**/*.md", "Examples/*/*.md", "Sources/**/*.md"):
+        for page in REPOSITORY.glob(pattern):
+            for link in re.findall(r"\]\((?!https?:)([^)\s]+)\)", prose(page)):
+                path, _, anchor = link.partition("#")
+                target = page.parent / path if path else page
+                if not target.exists() or (anchor and anchor not in anchors(target)):
+                    broken.append(f"{page.relative_to(REPOSITORY)}: {link}")
+    for source in REPOSITORY.glob("Sources/**/*.swift"):
+        for path in re.findall(r"(?<!/)docs/[\w/-]+\.md", source.read_text()):
+            if not (REPOSITORY / path).exists():
+                broken.append(f"{source.relative_to(REPOSITORY)}: {path}")
+    require(not broken, f"broken links: {'; '.join(broken)}")
+
+
+@check(["rocksdb"])
+def docs_cli_reference_matches_parser(engine: str) -> None:
+    generated = subprocess.check_output([REPOSITORY / "scripts/cli-reference", PROGRAM])
+    require(
+        generated == (REPOSITORY / "docs/reference/cli.md").read_bytes(),
+        "the page is outdated; run scripts/cli-reference > docs/reference/cli.md",
+    )
+
+
+@check(["rocksdb"])
+def docs_readme_commands_run(engine: str) -> None:
+    """Starts the same cluster as scripts/demo, which has its own check."""
+    demo = "$ output/flotilla local --data-dir data/demo &\n"
+    run_transcript(demo + code_blocks("README.md", "console"))
+
+
+@check(["rocksdb"])
+def docs_getting_started_commands_run(engine: str) -> None:
+    run_transcript(code_blocks("docs/guides/getting-started.md", "console"))
+
+
+@check(["rocksdb"])
+def docs_eraft_quick_start_matches_its_test(engine: str) -> None:
+    script = (REPOSITORY / "Tests/Acceptance/quickstart.sh").read_text()
+    commands = code_blocks("docs/guides/eraft-quick-start.md", "sh").splitlines()
+    untested = [command for command in commands if command not in script]
+    require(not untested, f"quickstart.sh does not run {untested}")
