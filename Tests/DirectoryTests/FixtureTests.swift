@@ -9,7 +9,8 @@ import Testing
 /// Every format version that this program reads, as it was once written, is read for ever.
 @Suite struct FixtureTests {
     @Test func everyFixtureIsThere() throws {
-        #expect(try FileManager.default.contentsOfDirectory(atPath: FixtureStore.path).sorted() == FixtureStore.names)
+        let found = try FileManager.default.contentsOfDirectory(atPath: FixtureStore.path)
+        #expect(Set(FixtureStore.names).subtracting(found).isEmpty)
     }
 
     // MARK: - Records

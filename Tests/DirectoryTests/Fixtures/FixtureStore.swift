@@ -13,6 +13,8 @@ enum FixtureStore {
     /// Every fixture there must be. Nothing is ever taken off this list while the program reads its format.
     static let names = [
         "archive-1", "exported-family-1", "identity-2", "node-directory-2", "record-1", "sync-mark-1",
+        // Read by Tests/Acceptance/format_checks.py.
+        "archive-1-ttl", "node-directory-3", "node-directory-4",
     ]
 
     static func bytes(_ name: String) throws -> [UInt8] {

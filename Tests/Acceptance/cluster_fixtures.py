@@ -1,0 +1,121 @@
+"""Writes and loads fixtures that a real `flotilla` binary produces: node directories and archives.
+
+Run through scripts/make-fixtures. Each fixture has a keys.json with what the writing build returned for every key.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import harness
+from harness import MIXED, Cluster, require, reserve, wait_for
+
+STORE = Path(harness.ROOT, "Tests/Fixtures")
+# A directory stores its node's address, so these ports can never change. They are below those of other checks.
+CONTROLLER_PORTS = {"rocksdb": 10110, "lmdb": 10120, "sqlite": 10130}
+EXPIRING_KEYS = ["expiring0", "expiring1"]
+SAMPLED_KEYS = [*EXPIRING_KEYS, "key1", "key2", "{a}count"]
+# About 31 years, close to the maximum that --ttl accepts.
+LONG_TTL = "277000h"
+FILLER = "filler"
+JOURNAL_FAMILY = f"f{2**64 - 1}".encode()
+_reserved: set[int] = set()
+
+
+def fixture_cluster(engine: str) -> Cluster:
+    """One controller node and one group node, not started yet."""
+    port = CONTROLLER_PORTS[engine]
+    for needed in sorted({port, port + 1} - _reserved):
+        wait_for(f"port {needed} to be free", lambda: reserve(needed), 120)
+        _reserved.add(needed)
+    # A short log is compacted often, and each compaction flushes rows to the journal.
+    cluster = Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, retain=8)
+    cluster.addresses = {0: [f"127.0.0.1:{port}"], 100: [f"127.0.0.1:{port + 1}"]}
+    cluster.endpoints = cluster.addresses[0][0]
+    return cluster
+
+
+def read_keys(cluster: Cluster) -> dict[str, Any]:
+    """All values, and for a sample of keys their versions and whether they expire."""
+    values = cluster.contents()
+    return {
+        "values": {key: value for key, value in values.items() if value != FILLER},
+        "fillers": sum(value == FILLER for value in values.values()),
+        "versions": {key: cluster.json("kv", "get", key).get("version") for key in SAMPLED_KEYS},
+        "expiring": [key for key in SAMPLED_KEYS if cluster.run("kv", "ttl", key)[:1].isdigit()],
+    }
+
+
+def format_in(path: Path) -> int:
+    return int(json.loads(path.read_text())["format"])
+
+
+def populate(cluster: Cluster) -> None:
+    for key in EXPIRING_KEYS:
+        cluster.run("kv", "put", key, "has a TTL", "--ttl", LONG_TTL)
+    cluster.run("kv", "txn", stdin=b"add {a}count 7\nput {a}state open\n")
+    for generation in range(2):
+        cluster.put_many([(f"key{number}", f"value {number}.{generation}") for number in range(100 - generation)])
+    cluster.run("kv", "delete", "key0")
+    cluster.run("kv", "append", "key1", " appended")
+
+
+def fill_journal(cluster: Cluster) -> int:
+    """Leaves rows in the journal of LMDB or SQLite. Returns the number of keys written."""
+    # Flushes of fewer than 512 rows may bypass the journal, and in format 3 the first large flush only creates it.
+    rows, transactions = 512, 4
+    for transaction in range(transactions):
+        puts = "".join(f"put {{filler}}{transaction}.{row} {FILLER}\n" for row in range(rows))
+        cluster.run("kv", "txn", stdin=puts.encode())
+    files = Path(cluster.group(100)[0].directory, "engine").iterdir()
+    require(any(JOURNAL_FAMILY in file.read_bytes() for file in files), "the engine did not create a journal")
+    return rows * transactions
+
+
+def write_fixtures(engine: str, output: Path) -> None:
+    with fixture_cluster(engine).up() as cluster:
+        populate(cluster)
+        keys = read_keys(cluster)
+        group = cluster.group(100)[0]
+        if engine == "rocksdb":
+            archives = Path(cluster.path, "archives")
+            archives.mkdir()
+            cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{archives}/backup")
+            cluster.run("snapshot", "save", "--endpoint", group.address, "--out", f"{archives}/snapshot")
+            (archives / "keys.json").write_text(json.dumps(keys) + "\n")
+            shutil.move(archives, output / f"archive-{format_in(archives / 'backup/MANIFEST.json')}-ttl")
+        else:
+            keys["fillers"] = fill_journal(cluster)
+        # SIGKILL, because a clean shutdown empties the journal, which is part of the format.
+        for node in cluster.nodes:
+            node.kill()
+        fixture = output / f"node-directory-{format_in(Path(group.directory, 'FLOTILLA'))}" / engine
+        fixture.mkdir(parents=True)
+        (fixture / "keys.json").write_text(json.dumps(keys) + "\n")
+        excluded = [f"--exclude={name}" for name in ("LOG", "LOCK", "lock.mdb", "*-shm", "RESERVE", "staging")]
+        subprocess.run(
+            ["tar", "--sort=name", "--mtime=@0", "--owner=0", "--group=0", "--numeric-owner", *excluded,
+             "-I", "gzip -9n", "-cf", fixture / "nodes.tar.gz", "-C", cluster.path,
+             *(Path(node.directory).name for node in cluster.nodes)], check=True)
+
+
+def main(binary: str, origin: str) -> None:
+    harness.PROGRAM = binary
+    with tempfile.TemporaryDirectory() as output:
+        for engine in MIXED:
+            write_fixtures(engine, Path(output))
+        for fixture in sorted(Path(output).iterdir()):
+            if (STORE / fixture.name).exists():
+                print(f"kept {fixture.name}")
+            else:
+                (fixture / "written-by.txt").write_text(origin + "\n")
+                shutil.move(fixture, STORE)
+                print(f"made {fixture.name}")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,105 @@
+"""Stored formats: this build reads what every release wrote, and marks what older releases must not read."""
+
+import json
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from checks import check
+from cluster_fixtures import STORE, fixture_cluster, format_in, read_keys
+from harness import MIXED, PROGRAM, Cluster, require
+
+
+def small_cluster(engine: str) -> Cluster:
+    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4)
+
+
+def unpack(archive: Path, directory: str) -> None:
+    subprocess.run(["tar", "-xzf", archive, "-C", directory], check=True)
+
+
+def flotilla(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([PROGRAM, *arguments], capture_output=True, text=True, timeout=60)
+
+
+def crc32c(data: bytes) -> int:
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = (crc >> 1) ^ (0x82F63B78 * (crc & 1))
+    return crc ^ 0xFFFFFFFF
+
+
+@check(MIXED)
+def nodes_start_from_every_directory_format(engine: str) -> None:
+    fixtures = sorted(STORE.glob(f"node-directory-*/{engine}"))
+    require(len(fixtures) >= 2, f"fixtures are missing: {fixtures}")
+    for fixture in fixtures:
+        expected = json.loads((fixture / "keys.json").read_text())
+        with fixture_cluster(engine) as cluster:
+            unpack(fixture / "nodes.tar.gz", cluster.path)
+            for node in cluster.nodes:
+                cluster.run("snapshot", "verify", node.directory)
+            cluster.start()
+            cluster.ready()
+            require(read_keys(cluster) == expected, f"{fixture}: the keys differ")
+            cluster.run("kv", "cas", "key2", expected["values"]["key2"], "new")
+
+
+@check(["lmdb"])
+def every_archive_format_restores_values_ttls_and_versions(engine: str) -> None:
+    fixtures = sorted(STORE.glob("archive-*-ttl"))
+    require(fixtures, "fixtures are missing")
+    for fixture in fixtures:
+        expected = json.loads((fixture / "keys.json").read_text())
+        with small_cluster(engine) as cluster:
+            cluster.run(
+                "snapshot", "restore", "--from", f"{fixture}/backup", "--out", cluster.path, "--engine", engine,
+                "--controllers", cluster.endpoints, "--group", f"100={cluster.addresses[100][0]}")
+            cluster.start()
+            cluster.ready()
+            require(read_keys(cluster) == expected, f"{fixture}: the keys differ after restore --out")
+        with small_cluster(engine).up() as cluster:
+            # A copy, because the restore writes its progress next to the archive.
+            snapshot = shutil.copytree(fixture / "snapshot", f"{cluster.path}/snapshot")
+            cluster.run("snapshot", "restore", "--from", snapshot, "--into", cluster.endpoints, "--in-place")
+            found = read_keys(cluster)
+            for part in ("values", "expiring"):
+                require(found[part] == expected[part], f"{fixture}: {part} differ after restore --into")
+
+
+@check(["lmdb"])
+def current_formats_have_fixtures(engine: str) -> None:
+    with small_cluster(engine).up() as cluster:
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
+        directory = format_in(Path(cluster.group(100)[0].directory, "FLOTILLA"))
+        archive = format_in(Path(cluster.path, "backup/MANIFEST.json"))
+        require((directory >= 5) == (archive >= 2), f"directory format {directory} gave archive format {archive}")
+        for name in (f"node-directory-{directory}", f"archive-{archive}-ttl"):
+            require((STORE / name).exists(), f"no fixture {name}; run scripts/make-fixtures --binary output/flotilla")
+
+
+@check(["lmdb"])
+def format_1_archives_with_ttls_have_a_header_that_cada8d8_rejects(engine: str) -> None:
+    with tempfile.TemporaryDirectory() as path:
+        unpack(STORE / f"node-directory-4/{engine}/nodes.tar.gz", path)
+        for node, group, header_version in (("group-100-0", "group-100", 2), ("controller-0", "controller", 1)):
+            archive = Path(path, f"saved-{group}")
+            for command in (("save", "--from", f"{path}/{node}", "--out", archive), ("verify", archive)):
+                done = flotilla("snapshot", *command)
+                require(done.returncode == 0, str(done))
+            require(format_in(archive / "MANIFEST.json") == 1, "70b7754 reads only archive format 1")
+            found = (archive / group / "header").read_bytes()[0]
+            require(found == header_version, f"{group} has header version {found}")
+
+
+@check(["lmdb"])
+def newer_archive_format_is_refused(engine: str) -> None:
+    with tempfile.TemporaryDirectory() as path:
+        manifest = b'{"format": 99}'
+        Path(path, "MANIFEST.json").write_bytes(manifest)
+        Path(path, "SEAL").write_text(f"flotilla-archive-1 {len(manifest)} {crc32c(manifest):08x}\n")
+        done = flotilla("snapshot", "inspect", path)
+        require(done.returncode == 1 and "archive format 99" in done.stderr, str(done))
