@@ -9,9 +9,11 @@ import abort_checks  # noqa: F401 (registers its checks)
 import browser_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
+import compatibility_checks  # noqa: F401
 import dashboard_checks  # noqa: F401
 import docs_checks  # noqa: F401
 import engine_checks  # noqa: F401
+import format_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
