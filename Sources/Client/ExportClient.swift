@@ -77,6 +77,7 @@ public final class ExportClient: Sendable {
         _ address: String, _ gid: GroupID, _ clusterID: [UInt8], fromLeader: Bool
     ) async throws -> GroupCopy {
         var request = Flotilla_V1_OpenExportRequest()
+        request.newestVersion = ClusterVersion.newest.rawValue
         request.clusterID = Data(clusterID)
         request.gid = gid.rawValue
         request.copy.fromLeader = fromLeader

@@ -5,7 +5,7 @@ internal import Wire
 /// Asks single nodes about themselves and their group's membership.
 public final class StatusClient: Sendable {
     private let connections = ConnectionPool()
-    private let timeout: Duration
+    let timeout: Duration
 
     public init(timeout: Duration = .seconds(3)) { self.timeout = timeout }
 
@@ -15,9 +15,9 @@ public final class StatusClient: Sendable {
     }
 
     /// - Parameter changes: whoever hears nothing must not think that nothing was done.
-    private func call<Result: Sendable>(
+    func call<Result: Sendable>(
         _ address: String, timeout: Duration, changes: Bool = false,
-        _ body: @Sendable (Flotilla_V1_Status.Client<Connection.Transport>, CallOptions) async throws -> Result
+        _ body: @Sendable (GRPCClient<Connection.Transport>, CallOptions) async throws -> Result
     ) async throws(ClientError) -> Result {
         guard let endpoint = Address(toCall: address) else {
             throw ClientError(.invalidArgument, "\"\(address)\" is not an address; give HOST:PORT")
@@ -27,7 +27,7 @@ public final class StatusClient: Sendable {
         do {
             let connection = connections.connection(to: endpoint)
             return try await departure.watch {
-                try await body(Flotilla_V1_Status.Client(wrapping: connection.client), options)
+                try await body(connection.client, options)
             }
         } catch {
             if let refusal = KvError(carriedBy: error) {
@@ -60,13 +60,14 @@ public final class StatusClient: Sendable {
         request.exactShards = exactShards.map(\.rawValue)
         let scans = exact || !exactShards.isEmpty
         return try await call(address, timeout: scans ? .seconds(120) : timeout) { [request] in
-            NodeStatus(try await $0.node(request, options: $1))
+            NodeStatus(try await Flotilla_V1_Status.Client(wrapping: $0).node(request, options: $1))
         }
     }
 
     public func members(_ address: String) async throws(ClientError) -> GroupMembers {
         try await call(address, timeout: timeout) {
-            GroupMembers(try await $0.members(Flotilla_V1_MembersRequest(), options: $1))
+            GroupMembers(
+                try await Flotilla_V1_Status.Client(wrapping: $0).members(Flotilla_V1_MembersRequest(), options: $1))
         }
     }
 
@@ -85,7 +86,7 @@ public final class StatusClient: Sendable {
         var request = change.wire
         request.gid = status.gid.rawValue
         return try await call(leader, timeout: .seconds(40), changes: true) { [request] in
-            GroupMembers(try await $0.changeMembers(request, options: $1))
+            GroupMembers(try await Flotilla_V1_Status.Client(wrapping: $0).changeMembers(request, options: $1))
         }
     }
 }

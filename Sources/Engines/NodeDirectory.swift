@@ -6,7 +6,9 @@ internal import Synchronization
 /// Who a directory belongs to: the file `FLOTILLA`, read before anything else is touched.
 public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// The newest layout of a node directory that this program writes and reads.
-    public static let formatNewest = 4
+    public static let formatNewest = 5
+    /// The format of a new or opened directory. Format 5 has the same files and locks out builds that lack cluster version 3.
+    public static let formatInitial: Int = 4
     /// The oldest that it reads. Format 1 had no checks on LMDB's and SQLite's values; 2 had no journal in them, and no zeros in
     /// RocksDB's log; 3 had journals of one segment.
     public static let formatOldest = 2
@@ -31,7 +33,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
 
     public init(
         engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String,
-        format: Int = formatNewest
+        format: Int = formatInitial
     ) {
         self.format = format
         self.engine = engine
@@ -65,6 +67,8 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
 public final class NodeDirectory: Sendable {
     public let path: String
     private let identityBox: Mutex<DirectoryIdentity>
+    /// Serializes changes of the identity file without blocking readers of `identity`.
+    private let changing: Mutex<Void> = Mutex(())
     private let lock: DirectoryLock
 
     public var identity: DirectoryIdentity { identityBox.withLock { $0 } }
@@ -184,12 +188,15 @@ public final class NodeDirectory: Sendable {
     /// Opens the engine that the identity names. Some need room to open.
     public func openEngine() throws(EngineError) -> any StorageEngine {
         // First: an earlier program would misread what a crash leaves from now on.
-        if case var next = identity, next.format < DirectoryIdentity.formatNewest {
-            next.format = DirectoryIdentity.formatNewest
-            try givingRoom { () throws(EngineError) in try Self.store(next, path) }
-            identityBox.withLock { [next] in $0 = next }
-        }
+        try raiseFormat(to: DirectoryIdentity.formatInitial)
         return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath) }
+    }
+
+    /// Durably raises the format, so that builds which know only older formats refuse the directory. Never lowers it.
+    public func raiseFormat(to format: Int) throws(EngineError) {
+        guard identity.format < format else { return }
+        guard format <= DirectoryIdentity.formatNewest else { throw .unsupported("directory format \(format)") }
+        try givingRoom { () throws(EngineError) in try change { $0.format = max($0.format, format) } }
     }
 
     /// Does what a start can't do without. On a full disk the reserve is given up for it.
@@ -203,8 +210,7 @@ public final class NodeDirectory: Sendable {
 
     /// Notes the cluster once and for all.
     public func record(clusterId: String) throws(EngineError) {
-        var next = identity
-        if let known = next.clusterId {
+        if let known = identity.clusterId {
             guard known == clusterId else {
                 throw .mismatch(
                     """
@@ -214,18 +220,12 @@ public final class NodeDirectory: Sendable {
             }
             return
         }
-        next.clusterId = clusterId
-        try Self.store(next, path)
-        identityBox.withLock { $0 = next }
+        try change { $0.clusterId = clusterId }
     }
 
     /// Notes, before the node first takes part, that its engine holds a member's rows.
     public func recordJoined() throws(EngineError) {
-        var next = identity
-        if next.hasJoined == true { return }
-        next.hasJoined = true
-        try Self.store(next, path)
-        identityBox.withLock { $0 = next }
+        if identity.hasJoined != true { try change { $0.hasJoined = true } }
     }
 
     // MARK: - Room
@@ -310,7 +310,7 @@ public final class NodeDirectory: Sendable {
         try makeDirectories(path)
         let lock = try DirectoryLock.working(in: path)
         var identity = identity
-        identity.format = DirectoryIdentity.formatNewest
+        identity.format = max(identity.format, DirectoryIdentity.formatInitial)
         return NodeDirectory(path: path, identity: identity, lock: lock)
     }
 
@@ -339,10 +339,12 @@ public final class NodeDirectory: Sendable {
     public func renew(incarnation: String) throws(EngineError) { try change { $0.incarnation = incarnation } }
 
     private func change(_ body: (inout DirectoryIdentity) -> Void) throws(EngineError) {
-        var next = identity
-        body(&next)
-        try Self.store(next, path)
-        identityBox.withLock { $0 = next }
+        try changing.withLock { (_) throws(EngineError) in
+            var next = identity
+            body(&next)
+            try Self.store(next, path)
+            identityBox.withLock { $0 = next }
+        }
     }
 }
 

@@ -135,6 +135,9 @@ public struct NodeStatus: Sendable, Equatable {
 
     public var engine = ""
     public var version = ""
+    /// `nil` for releases cada8d8 and 70b7754.
+    public var versions: Versions?
+    public var alarms: [Alarm] = []
     /// Why it doesn't take part; `nil` if it does.
     public var obstacle: Obstacle?
     /// Unix milliseconds at which the process began, by its own clock; 0 if unknown.

@@ -89,6 +89,20 @@ public struct ApplyContext {
     /// snapshot brings it beyond this entry.
     public mutating func wait(forStaged name: String) { waitsFor = name }
 
+    // MARK: - Upgrades
+
+    /// The value of `ReplicaDriver.waitsFor` after `stopAtUnsupportedEntry()`.
+    public static let unsupportedEntry: String = "a build that supports the next log entry"
+
+    /// Stops the replica before the current entry, which this build does not understand. The machine must have changed
+    /// nothing. The replica keeps its log and its vote, gives up leadership, and tries the entry again after a restart.
+    ///
+    /// Never call it for invalid client input: return a refusal, which is the same on every replica.
+    public mutating func stopAtUnsupportedEntry() { waitsFor = Self.unsupportedEntry }
+
+    /// Makes the entry's effects durable when it is applied, so that no other build replays it after a crash.
+    package mutating func requireSync() { storage.mustSync = true }
+
     // MARK: - Rows of families
 
     public func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {

@@ -2,8 +2,7 @@ public import Bytes
 
 /// One command in the replicated log.
 public struct Entry: Sendable, Equatable {
-    /// A replica takes no entry of a kind that it doesn't know. So commands that earlier programs would refuse, while later ones carry
-    /// them out, need a new one.
+    /// A replica refuses messages with an unknown kind. New commands need no new kind: see `ApplyContext.stopAtUnsupportedEntry()`.
     public enum Kind: UInt8, Sendable {
         /// A command of the state machine.
         case command = 0

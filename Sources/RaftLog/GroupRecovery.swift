@@ -135,6 +135,11 @@ public struct GroupRecovery: Sendable {
             var request = WriteRequest(serial: 0)
             request.commands = rest.map { .init(entry: missing.isEmpty ? $0 : $0.withoutChange, token: nil) }
             guard let name = try storage.execute(request, in: &batch).completion.waitsFor else { break }
+            guard name != ApplyContext.unsupportedEntry else {
+                throw .mismatch(
+                    "this build cannot apply log entry \(storage.applied.position.index + 1); recover with a newer build"
+                )
+            }
             // Nobody is left to bring it. Before a membership of this new life alone the entry is void, and so the
             // machine says the same on whoever joins later; changes of members after it must not bring the others back.
             missing.append(name)

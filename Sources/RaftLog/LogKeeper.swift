@@ -97,7 +97,12 @@ struct LogKeeper: Sendable {
             switch entry.kind {
             case .opening: break
             case .membership:
-                if let changed = changedMembership(entry) {
+                guard let change = try? MembershipChange(encoded: entry.payload) else {
+                    context.stopAtUnsupportedEntry()
+                    break
+                }
+                // A change that two leaders both proposed has no effect the second time, on every replica alike.
+                if let changed = try? membership.applying(change, at: entry.index) {
                     membership = changed
                     context.membership = changed
                     context.storage.put(layout.meta, GroupLayout.membershipKey, changed.encoded)
@@ -108,14 +113,14 @@ struct LogKeeper: Sendable {
                 }
             case .command:
                 try machine(.apply(number), &context)
-                if let name = context.waitsFor {
-                    applied = before
-                    waitsFor = name
-                    outcome.completion.waitsFor = name
-                    outcome.abandoned = commands[number...].compactMap(\.token)
-                }
             }
-            if waitsFor != nil { break }
+            if let name = context.waitsFor {
+                applied = before
+                waitsFor = name
+                outcome.completion.waitsFor = name
+                outcome.abandoned = commands[number...].compactMap(\.token)
+                break
+            }
             if context.storage.isFull {
                 try settle(&context, machine)
                 try context.storage.beginAnew()
@@ -137,12 +142,6 @@ struct LogKeeper: Sendable {
         membership = members
         waitsFor = nil
         batch.put(layout.meta, GroupLayout.membershipKey, members.encoded)
-    }
-
-    /// A change that no longer makes sense (made twice by two leaders) changes nothing, on every replica alike.
-    private func changedMembership(_ entry: Entry) -> Membership? {
-        guard let change = try? MembershipChange(encoded: entry.payload) else { return nil }
-        return try? membership.applying(change, at: entry.index)
     }
 
     /// The one flip of a snapshot: replicated rows, family table, position and log, all in this batch.

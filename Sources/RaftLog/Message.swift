@@ -26,7 +26,7 @@ public struct Message: Sendable, Equatable {
     public var toIncarnation: Incarnation
     /// The sender's term; of a pre-vote the term that the sender would start.
     public var term: Term
-    /// In answers: what the sender's clock shows, in Unix milliseconds; 0: it doesn't say. Set by the driver.
+    /// The sender's clock in Unix milliseconds, or 0 if unknown. Set by the driver.
     public var clock: Milliseconds = 0
     public var body: Body
 

@@ -541,10 +541,8 @@ public struct ReplicaDriver: Sendable {
     private func stamp(_ messages: inout [Message]) {
         for index in messages.indices {
             messages[index].fromIncarnation = incarnation
-            switch messages[index].body {
-            case .vote, .appended, .appendRejected, .heartbeatReply: messages[index].clock = clock.own.time(core.now)
-            case .requestVote, .append, .heartbeat, .timeoutNow: break
-            }
+            // A clock makes it a version-2 message. Release cada8d8 refuses those, so it never gets entries that it would skip.
+            messages[index].clock = clock.own.time(core.now)
             if let member = core.membership[messages[index].to], messages[index].isFirstWord {
                 messages[index].toIncarnation = member.incarnation
             }

@@ -28,14 +28,16 @@ public final class ControllerNode: Sendable {
         let node = try Node(options, log: log) { ControllerMachine() }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
-        let desk = ControllerDesk(node: node)
+        let activator = VersionActivator(node: node)
+        let monitor = ControllerMonitor(node: node)
+        let desk = ControllerDesk(node: node) { await activator.activateInitialVersion() }
         self.desk = desk
         let status = StatusService(node: node) { _, _, _ in }
         listener = try await GRPCListener(
             endpoint,
             services: [
-                PeerService(node: node, moves: nil), ControllerService(node: node, desk: desk),
-                status,
+                PeerService(node: node, moves: nil), ControllerService(node: node, desk: desk, monitor: monitor),
+                status, UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
@@ -50,6 +52,7 @@ public final class ControllerNode: Sendable {
                     return node.failToStart(error)
                 }
                 desk.begin()
+                await monitor.run()
             }
         ]
     }

@@ -46,7 +46,7 @@ public final class GroupNode: Sendable {
             endpoint,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target)), KvService(handler: front),
-                status,
+                status, UpgradeService(node: node, controller: nil),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
@@ -75,7 +75,10 @@ public final class GroupNode: Sendable {
                 let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
                     front.note($0)
                 }
-                await mover.run()
+                await withDiscardingTaskGroup { tasks in
+                    tasks.addTask { await VersionActivator(node: node).follow(controllers) }
+                    await mover.run()
+                }
             }
         ]
     }

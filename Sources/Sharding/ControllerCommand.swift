@@ -27,6 +27,9 @@ public enum ControllerCommand: Sendable, Equatable {
     case weigh([GroupID: GroupWeight])
     /// Lets log time pass, so that a hold whose holder is gone ends.
     case passTime
+    case activateVersion(VersionActivation)
+    /// Replaces the state of every replica. Valid only directly after the entry at which the state was read.
+    case adoptState(ControllerReplicaState)
 
     /// What a group says of a move.
     public enum MoveEvent: UInt8, Sendable {
@@ -93,6 +96,12 @@ public enum ControllerCommand: Sendable, Equatable {
             writer.byte(9)
             writer.blob(id)
         case .passTime: writer.byte(10)
+        case .activateVersion(let activation):
+            writer.byte(17)
+            activation.encode(to: &writer)
+        case .adoptState(let state):
+            writer.byte(18)
+            writer.blob(state.encoded)
         case .pin(let shard, let gid):
             writer.byte(14)
             writer.varint(shard.index)
@@ -167,6 +176,8 @@ public enum ControllerCommand: Sendable, Equatable {
                 weights[gid] = GroupWeight(rawValue: UInt32(clamping: try reader.varint()))
             }
             command = .weigh(weights)
+        case 17: command = .activateVersion(try VersionActivation(from: &reader))
+        case 18: command = .adoptState(try ControllerReplicaState(encoded: try reader.blob()))
         default: throw CodingError("controller command")
         }
         try reader.finish()

@@ -63,8 +63,11 @@ public struct ControllerMachine: StateMachine {
     public mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> Reply {
         let decoded: (requestID: [UInt8], command: ControllerCommand)
         do throws(CodingError) { decoded = try ControllerCommand.decode(entry.payload) } catch {
+            // Leaders encode every command themselves, so client input cannot cause this.
+            context.stopAtUnsupportedEntry()
             return .refused(ControllerRefusal(.invalid, error.description))
         }
+        if let reply = try applyUpgrade(decoded.command, at: entry.index, in: &context) { return reply }
         // It becomes part of a row's key, and answers are kept under it.
         guard decoded.requestID.count <= Limits.requestIDBytesMax else {
             return .refused(
@@ -98,6 +101,27 @@ public struct ControllerMachine: StateMachine {
         if case .refused(let refusal) = reply, refusal.kind == .busy { return reply }
         if !decoded.requestID.isEmpty { try keepAnswer(reply, decoded.requestID, at: entry.index, in: &context) }
         return reply
+    }
+
+    /// Applies the commands that release 70b7754 skips; returns `nil` for all others. A refused one must change nothing,
+    /// so these commands do not expire a hold.
+    private mutating func applyUpgrade(
+        _ command: ControllerCommand, at index: LogIndex, in context: inout ApplyContext
+    ) throws(EngineError) -> Reply? {
+        switch command {
+        case .activateVersion(let activation):
+            guard try activation.apply(in: &context) else {
+                return .refused(ControllerRefusal(.busy, "a member is not prepared"))
+            }
+        case .adoptState(let state):
+            guard state.applied == index - 1 else {
+                return .refused(ControllerRefusal(.busy, "the controller changed during the repair; try again"))
+            }
+            try state.store(in: &context)
+            try load(in: &context)
+        default: return nil
+        }
+        return map.map(Reply.map) ?? .refused(ControllerRefusal(.busy, "the controller has no shard map yet"))
     }
 
     /// Makes it the present state. A map that differs gets the next number.
@@ -192,7 +216,7 @@ public struct ControllerMachine: StateMachine {
         guard var next = held else { return nil }
         let isHeld = next.hold != nil
         switch command {
-        case .initialize, .passTime: break
+        case .initialize, .passTime, .activateVersion, .adoptState: break
         case .join(let groups): try next.map.join(groups, isHeld: isHeld)
         case .leave(let gids): try next.map.leave(gids, isHeld: isHeld, waiting: next.hold?.waiting ?? [:])
         case .move(let shard, let gid) where plant == .ignoresHolds: try next.map.move(shard, to: gid)

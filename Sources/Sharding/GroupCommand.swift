@@ -115,6 +115,7 @@ public enum GroupCommand: Sendable, Equatable {
     case abandon(ShardEpoch)
     /// Source: the map says that the shard stays here, under this epoch, whatever earlier moves were to become of.
     case thaw(ShardEpoch)
+    case activateVersion(VersionActivation)
 
     /// A write that needs more room than it frees.
     public var addsData: Bool {
@@ -192,6 +193,9 @@ public enum GroupCommand: Sendable, Equatable {
             writer.varint(shard.index)
             writer.blob(key)
         case .passTime: writer.byte(9)
+        case .activateVersion(let activation):
+            writer.byte(21)
+            activation.encode(to: &writer)
         case .abandon(let shard): epoch(14, shard)
         case .thaw(let shard): epoch(15, shard)
         case .expect(let shard): epoch(16, shard)
@@ -251,6 +255,7 @@ public enum GroupCommand: Sendable, Equatable {
             self = .activate(shard, activation)
         case 8: self = .reject(try epoch(&reader))
         case 9: self = .passTime
+        case 21: self = .activateVersion(try VersionActivation(from: &reader))
         case 12: self = .prepare(try epoch(&reader), to: GroupID(try reader.varint()))
         case 11: self = .closeSession(ShardID(clamping: try reader.varint()), token: try reader.blob())
         case 14: self = .abandon(try epoch(&reader))

@@ -129,6 +129,8 @@ public struct GroupMachine: StateMachine {
         }
         let command: GroupCommand
         do throws(CodingError) { command = try GroupCommand(encoded: entry.payload) } catch {
+            // Leaders encode every command themselves, so client input cannot cause this.
+            context.stopAtUnsupportedEntry()
             return .refused(.invalid(error.description))
         }
         switch command {
@@ -166,6 +168,8 @@ public struct GroupMachine: StateMachine {
         case .reject(let shard): return try reject(shard, in: &context)
         case .abandon(let shard): return abandon(shard, in: &context)
         case .thaw(let shard): return thaw(shard, in: &context)
+        case .activateVersion(let activation):
+            return try activation.apply(in: &context) ? .stepped : .outOfStep("a member is not prepared")
         }
     }
 

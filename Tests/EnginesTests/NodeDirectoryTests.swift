@@ -10,7 +10,7 @@ import Testing
         try withTemporaryDirectory { root in
             let node = try open("\(root)/a/b/node")
             #expect(node.identity.incarnation == Self.incarnation)
-            #expect(node.identity.format == DirectoryIdentity.formatNewest)
+            #expect(node.identity.format == DirectoryIdentity.formatInitial)
             #expect(node.identity.clusterId == nil)
             #expect(FileManager.default.fileExists(atPath: node.enginePath))
             #expect(FileManager.default.fileExists(atPath: node.staging.path))

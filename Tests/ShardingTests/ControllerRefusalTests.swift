@@ -156,17 +156,4 @@ import Testing
         let before = bench.map
         #expect(try bench.run(.join([2: ["b:1"]])) == .map(before))
     }
-
-    @Test func aCommandThatCantBeReadIsRefused() throws {
-        let bench = try bench()
-        let before = bench.map
-        for payload: [UInt8] in [[], [0], [0, 99], [5, 1], [0, 4, 1], [0, 3, 0xff, 0xff, 0xff]] {
-            guard case .refused(let refusal) = try bench.apply([payload])[0] else {
-                Issue.record("\(payload) was taken")
-                continue
-            }
-            #expect(refusal.kind == .invalid)
-        }
-        #expect(bench.map == before)
-    }
 }

@@ -88,16 +88,6 @@ import Testing
         #expect(try bench.reader.shardCount() == nil)
     }
 
-    @Test func aCommandThatCantBeReadIsRefused() throws {
-        let bench = try Bench.group()
-        for payload: [UInt8] in [[], [0], [99], [1], [1, 1, 2, 2], [6, 0, 0, 0, 0, 0xff]] {
-            guard case .refused(.invalid) = try bench.apply([payload])[0] else {
-                Issue.record("\(payload) was taken")
-                continue
-            }
-        }
-    }
-
     // MARK: - Exactly once
 
     @Test func aRetryGetsTheFirstAnswerAndHasNoSecondEffect() throws {

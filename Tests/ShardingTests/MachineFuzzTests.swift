@@ -11,7 +11,7 @@ import Testing
     @Test(arguments: [1, 2, 3, 4] as [UInt64]) func everyEngineMakesTheSameOfAnyGroupCommand(seed: UInt64) throws {
         var source = CommandSource(seed: seed)
         let payloads = source.payloads(count: 400) { $0.groupCommand().encoded }
-        try compare(payloads, gid: 7) { GroupMachine() }
+        try compare(payloads.filter { (try? GroupCommand(encoded: $0.bytes)) != nil }, gid: 7) { GroupMachine() }
     }
 
     @Test(arguments: [1, 2, 3, 4] as [UInt64]) func aPutIsTheSameWhereItLies(seed: UInt64) throws {
@@ -40,7 +40,20 @@ import Testing
         let payloads = source.payloads(count: 400) { source in
             source.controllerCommand().encoded(requestID: source.bytes(source.pick([0, 0, 16, 64, 65, 600])))
         }
-        try compare([(0, first)] + payloads, gid: 0) { ControllerMachine() }
+        try compare([(0, first)] + payloads.filter { (try? ControllerCommand.decode($0.bytes)) != nil }, gid: 0) {
+            ControllerMachine()
+        }
+    }
+
+    /// A replica stops at an entry that it cannot decode, so even an invalid request must encode to a readable one.
+    @Test func everyEncodedCommandDecodes() {
+        var source = CommandSource(seed: 5)
+        for _ in 0..<2_000 {
+            let (group, controller) = (
+                source.groupCommand().proposal, source.controllerCommand().encoded(requestID: [])
+            )
+            #expect(throws: Never.self) { try (GroupCommand(encoded: group), ControllerCommand.decode(controller)) }
+        }
     }
 
     /// How entries fall into batches is another thing on each replica, and so is when it was restarted; what they make of

@@ -28,7 +28,7 @@ const columns = [
   { id: "free", label: "Free", numeric: true, value: (node) => node.storageFree, text: (node) => `${node.shortOfSpace ? "✕ " : ""}${bytes(node.storageFree)}`,
     title: (node) => `of ${bytes(node.storageCapacity)}`, mark: (node) => (node.shortOfSpace ? "error-text" : null) },
   { id: "engine", label: "Engine", value: (node) => node.engine, text: (node) => node.engine },
-  { id: "version", label: "Version", value: (node) => node.version, text: (node) => node.version },
+  { id: "version", label: "Build", value: (node) => node.build ?? node.version, text: (node) => node.build ?? node.version },
   { id: "up", label: "Up", numeric: true, value: (node) => instant(node.startedAt), text: (node) => (node.startedAt ? duration(Date.parse(node.lastSeen ?? "") - Date.parse(node.startedAt)) : "–"),
     title: (node) => `${plural(node.leaderChanges ?? 0, "leader change")}, ${plural(node.proposalsPending ?? 0, "proposal")} pending, snapshots ${node.snapshotsSent ?? 0} sent, ${node.snapshotsInstalled ?? 0} installed` },
   { id: "seen", label: "Last seen", value: (node) => instant(node.lastSeen), fill: (cell, node) => {

@@ -58,6 +58,9 @@ export function problems(data) {
   const unowned = data.shards.filter((shard) => shard.state === "Unowned").length;
   if (unowned > 0) add("unowned", "warning", unowned === 1 ? "1 shard has no owner" : `${unowned} shards have no owner`, address("shards", { state: "Unowned" }));
   if (moves.hold) add("hold", "info", `Moves are held by ${moves.hold.holder}`, address("moves"), null);
+  if (allNodes(topology).some((node) => node.finalizationPending)) {
+    add("upgrade", "info", "Finalization is pending: once every node is upgraded, run flotilla upgrade finalize");
+  }
   const rank = { error: 0, warning: 1, info: 2 };
   return found.sort((a, b) => rank[a.severity] - rank[b.severity]);
 }

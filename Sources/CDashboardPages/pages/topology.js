@@ -129,7 +129,7 @@ function stateOf(group) {
 function described(group) {
   const parts = [group.groupId === 0 ? "controller 0" : `group ${group.groupId}`];
   for (const node of group.nodes) {
-    parts.push(node.address, node.role, node.engine, node.version, node.condition ?? "", node.error ?? "", node.healthy ? "healthy" : "down");
+    parts.push(node.address, node.role, node.engine, node.build ?? node.version, node.condition ?? "", node.error ?? "", node.healthy ? "healthy" : "down");
   }
   return parts.join(" ").toLowerCase();
 }

@@ -104,6 +104,6 @@ package struct Flotilla: AsyncParsableCommand {
         version: versionText,
         subcommands: [
             KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
-            BackupVerb.self, DashboardVerb.self,
+            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self,
         ])
 }

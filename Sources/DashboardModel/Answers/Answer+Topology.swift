@@ -49,6 +49,10 @@ extension Answer {
         public var condition: String
         public var engine: String
         public var version: String
+        /// The release number and commit.
+        public var build: String
+        /// The build supports a newer cluster version than the active one.
+        public var finalizationPending: Bool
         public var firstIndex: UInt64
         public var lastIndex: UInt64
         public var lagEntries: UInt64

@@ -138,6 +138,7 @@ public struct EntryReport: Encodable, Sendable {
             session = BytesText.hex(token)
         case .clear(let shard, _): (action, self.shard) = ("clear", shard)
         case .passTime: action = "passTime"
+        case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
         case .abandon(let shard): step("abandon", shard)
         case .thaw(let shard): step("thaw", shard)
         }
@@ -145,6 +146,8 @@ public struct EntryReport: Encodable, Sendable {
 
     private mutating func describe(_ command: ControllerCommand) {
         switch command {
+        case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
+        case .adoptState(let state): (action, detail) = ("adoptState", "config \(state.map.number)")
         case .initialize(let count, let cluster):
             (action, detail) = ("initialize", "\(count) shards, cluster \(BytesText.hex(cluster))")
         case .join(let groups):

@@ -55,6 +55,7 @@ public enum Restore {
                 incarnation: node.incarnation.description)
             identity.clusterId = Incarnation(bytes: plan.clusterID)?.description
             identity.hasJoined = true
+            identity.format = try ClusterVersion(of: part.header).directoryFormat
             let made = try NodeDirectory.make("\(directory)/\(node.name)", identity)
             let engine = try made.makeEngine()
             try load(part, of: backup, record, plan.map, into: engine) { manifest in

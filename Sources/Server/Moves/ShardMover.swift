@@ -100,11 +100,11 @@ final class ShardMover: Sendable {
             return try await propose(command)
         case .leader(let gid, let addresses): return .leader(await node.calls.leader(of: gid, at: addresses))
         case .prepare(let shard, var source, let pace):
-            let prepared = try await node.calls.prepare(shard, for: own, pace, &source)
+            let prepared = try await node.calls.prepare(shard, for: own, at: node.activeVersion(), pace, &source)
             return .prepared(prepared, by: source.leader)
         case .freeze(let shard, let index, var source):
             await Failpoint.reach("before-freeze")
-            let frozen = try await node.calls.freeze(shard, for: own, after: index, &source)
+            let frozen = try await node.calls.freeze(shard, for: own, at: node.activeVersion(), after: index, &source)
             return .frozen(frozen, by: source.leader)
         case .collect(let shard, let decision, var source):
             await Failpoint.reach("before-collect")

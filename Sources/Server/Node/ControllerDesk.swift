@@ -16,9 +16,11 @@ final class ControllerDesk: Sendable {
 
     private let node: Node<ControllerMachine>
     private let state: Mutex<State>
+    private let beforeFirstMap: @Sendable () async -> Void
     private let numbers = Atomic<UInt64>(0)
 
-    init(node: Node<ControllerMachine>) {
+    init(node: Node<ControllerMachine>, beforeFirstMap: @escaping @Sendable () async -> Void) {
+        self.beforeFirstMap = beforeFirstMap
         self.node = node
         state = Mutex(State(core: ControllerCore(shardCount: node.options.shardCount)))
     }
@@ -99,6 +101,7 @@ final class ControllerDesk: Sendable {
             }
         case .propose(let command):
             Task {
+                if case .initialize = command { await beforeFirstMap() }
                 _ = try? await node.propose(command.encoded(requestID: []))
                 act { $0.proposed(now: HostClock.monotonic()) }
             }

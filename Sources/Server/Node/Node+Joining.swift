@@ -28,6 +28,7 @@ extension Node {
             if !found.clusterID.isEmpty, found.clusterID != clusterID {
                 throw KvError(.failedPrecondition, "the node at \(address) belongs to another cluster")
             }
+            try checkBuild(of: found, at: address)
             if let other = lives.updateValue(address, forKey: found.answer.incarnation) {
                 throw KvError(.failedPrecondition, "\(other) and \(address) are the same node")
             }

@@ -155,6 +155,7 @@ extension Node {
                 .unavailable, "no node of this group answers at \(address); start it first, then repeat the command"
             )
         }
+        try checkBuild(of: answer, at: address)
         guard answer.id == id else {
             throw KvError(
                 .failedPrecondition,

@@ -21,6 +21,10 @@ extension Node: ReplicaTransport {
         member.address = address(of: member)
         Task { [member] in
             do {
+                // The export request of release cada8d8 looks like that of 70b7754.
+                if let peer = await identify(member.address) {
+                    try VersionGate.checkBuild(of: "its build", supports: peer.newestVersion, needs: activeVersion())
+                }
                 let refusal = try await calls.offerSnapshot(
                     to: member, of: options.gid, clusterID: clusterID, term: host?.status.term ?? 0,
                     from: options.address)
@@ -58,6 +62,7 @@ extension Node: ReplicaTransport {
         let fetched = try await run(fetch)
         defer { withExtendedLifetime(fetched.room) {} }
         let header = try SnapshotHeader(encoded: fetched.header)
+        try await prepare(for: ClusterVersion(of: header))
         try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")
         return nil
@@ -81,13 +86,19 @@ extension Node: ReplicaTransport {
     /// Makes files of what a receiver asks for.
     /// - Parameter openShard: does it for a shard.
     func openExport(
-        _ question: ExportQuestion, of party: Party, formats: [String],
+        _ question: ExportQuestion, of party: Party, formats: [String], receiverSupports newest: ClusterVersion,
         openShard: (ShardEpoch, _ isWhole: Bool) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         guard let host else { throw unavailable() }
         try check(party)
+        // Checked before an export, to refuse quickly, and after it, because the version may activate in between.
+        let checkReceiver: @Sendable () throws -> Void = { [self] in
+            try VersionGate.checkBuild(
+                of: "the program that requests the snapshot", supports: newest, needs: activeVersion())
+        }
         switch question {
         case .snapshot(let life):
+            try checkReceiver()
             let status = host.status
             guard let member = status.membership.members.first(where: { $0.incarnation == life }) else {
                 throw KvError(.failedPrecondition, "the receiver is not a member of the group")
@@ -99,15 +110,20 @@ extension Node: ReplicaTransport {
                 let promise = try promiseRoomForSnapshot()
                 defer { withExtendedLifetime(promise) {} }
                 let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
+                try checkReceiver()
                 return (made.header.encoded, made.manifests)
             }
         case .shard(let shard, let isWhole): return try await openShard(shard, isWhole)
-        case .copy(let fromLeader): return try await openCopy(fromLeader: fromLeader, of: host)
+        case .copy(let fromLeader):
+            try checkReceiver()
+            return try await openCopy(fromLeader: fromLeader, of: host, checkReceiver)
         }
     }
 
     /// The whole group for a tool that is no member, in the form that needs no engine.
-    private func openCopy(fromLeader: Bool, of host: ReplicaHost<Machine>) async throws -> ExportOffer {
+    private func openCopy(
+        fromLeader: Bool, of host: ReplicaHost<Machine>, _ checkReceiver: @escaping @Sendable () throws -> Void
+    ) async throws -> ExportOffer {
         let status = host.status
         if obstacle != nil { throw unavailable() }
         guard status.waitsFor == nil else {
@@ -127,6 +143,7 @@ extension Node: ReplicaTransport {
             let promise = try promiseRoomForCopy()
             defer { withExtendedLifetime(promise) {} }
             let made = try host.exportSnapshot(for: nil, formats: [ChunkFormat.portable], to: directory)
+            try checkReceiver()
             return (made.header.encoded, made.manifests)
         }
         export.source = .init(id: options.id, engine: engine.kind.rawValue, leads: leads)

@@ -25,6 +25,8 @@ extension Node {
         status.version = ServerVersion.current
         status.clusterID = clusterID
         status.obstacle = obstacle
+        status.versions = versions
+        status.alarms = alarms.all
         if let statistics = try? engine.statistics() {
             status.storageBytes = statistics.storageBytes
             status.reusableBytes = statistics.reusableBytes

@@ -30,6 +30,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let space: SpaceGuard
     let metrics: NodeMetrics
     let probe = PeerProbe()
+    let alarms: NodeAlarms
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
@@ -45,6 +46,7 @@ final class Node<Machine: StateMachine>: Sendable {
         var failure: NodeFailure?
         var httpAddress = ""
         var respAddress = ""
+        var isAtNewestVersion: Bool = false
         var followers: [UInt64: @Sendable () -> Void] = [:]
         var lastFollower: UInt64 = 0
         /// Whoever waits for what `core` may do next: the start, or the end.
@@ -101,6 +103,7 @@ final class Node<Machine: StateMachine>: Sendable {
         var log = log
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
+        alarms = NodeAlarms(log: log)
         links = PeerLinks(gid: options.gid, ownAddress: options.address, log: log)
         let space = SpaceGuard(directory, engine, log: log)
         self.space = space
@@ -130,8 +133,15 @@ final class Node<Machine: StateMachine>: Sendable {
     /// Why this node doesn't take part, or its replica doesn't work; `nil`: it does.
     var obstacle: NodeStatus.Obstacle? {
         state.withLock { $0.core.condition }?.obstacle
+            ?? alarms[.unsupportedEntry].map { NodeStatus.Obstacle(.unknown, $0) }
             ?? host?.status.condition.map { NodeStatus.Obstacle(.storage, $0.description) }
     }
+    /// Caches `activeVersion()`, which never decreases.
+    var isAtNewestVersion: Bool {
+        get { state.withLock { $0.isAtNewestVersion } }
+        set { state.withLock { $0.isAtNewestVersion = newValue } }
+    }
+
     /// Set when the replica has stopped for good.
     var failure: NodeFailure? { state.withLock { $0.failure } }
 
@@ -284,6 +294,8 @@ final class Node<Machine: StateMachine>: Sendable {
             } ask: { [weak self] member in
                 guard let self else { return nil }
                 return await identify(address(of: member))
+            } unsupported: { [weak self] in
+                self?.reportUnsupportedPeers($0)
             }
         }
         probeTask.withLock { $0 = task }
@@ -351,8 +363,11 @@ final class Node<Machine: StateMachine>: Sendable {
                 "members: \(membership.members.map { "\($0.id) \($0.address) \($0.standing)" }.joined(separator: "; "))"
             )
             tell(state.withLock { $0.core.observe(membership) })
+        case .waits(ApplyContext.unsupportedEntry?): reportUnsupportedEntry()
         case .waits(let name?): log.warning("apply is paused until \(name) is fetched")
-        case .waits(nil): log.info("apply resumed")
+        case .waits(nil):
+            alarms[.unsupportedEntry] = nil
+            log.info("apply resumed")
         case .synced(let nanoseconds): metrics.diskSync.record(nanoseconds)
         case .noSpace(let place):
             log.error("no space left: \(place); writes wait until space is freed")
@@ -472,7 +487,7 @@ final class Node<Machine: StateMachine>: Sendable {
     }
 
     /// The other members.
-    private var fellows: [Member] { host?.status.membership.members.filter { $0.id != id } ?? [] }
+    var fellows: [Member] { host?.status.membership.members.filter { $0.id != id } ?? [] }
 
     /// Takes a second if one of them hangs.
     func probeUnheard() async { await probe.probeUnheard(fellows) { await self.identify(self.address(of: $0)) } }

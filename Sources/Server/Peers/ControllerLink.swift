@@ -44,6 +44,14 @@ final class ControllerLink: Sendable {
         try? await call { try await $0.cluster(Flotilla_V1_ClusterRequest(), options: $1) }.clusterID.array
     }
 
+    /// The controller's active version; `nil` if no controller of this cluster responds.
+    func version(of clusterID: [UInt8]) async -> ClusterVersion? {
+        guard let response = try? await call({ try await $0.cluster(Flotilla_V1_ClusterRequest(), options: $1) }),
+            response.clusterID.array == clusterID
+        else { return nil }
+        return ClusterVersion(reported: response.activeVersion)
+    }
+
     /// The identity of the cluster, if a controller says so at once.
     func clusterIDNow() async -> [UInt8]? {
         let answer = try? await caller.call(addresses, timeout: .milliseconds(700)) {
@@ -63,6 +71,7 @@ final class ControllerLink: Sendable {
             try await client.query(request, options: options)
         }
         places.withLock { $0.learn(response.controllers) }
+        guard !response.unverified else { throw KvError(.busy, "the controller has not verified its shard map") }
         return HeldMap(response.config).map
     }
 
@@ -74,6 +83,7 @@ final class ControllerLink: Sendable {
         request.addresses = addresses
         request.membershipIndex = membershipIndex
         request.identity = Data(identity)
+        request.newestVersion = ClusterVersion.newest.rawValue
         _ = try await call { [request] client, options in try await client.reportGroup(request, options: options) }
     }
 

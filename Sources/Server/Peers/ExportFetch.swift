@@ -25,6 +25,7 @@ final class ExportFetch: Sendable {
 
         fileprivate var wire: Flotilla_V1_OpenExportRequest {
             var request = Flotilla_V1_OpenExportRequest()
+            request.newestVersion = ClusterVersion.newest.rawValue
             request.clusterID = Data(party.clusterID)
             request.gid = party.gid.rawValue
             request.identity = Data(party.identity)

@@ -20,6 +20,8 @@ struct Identified: Sendable {
     var wasMember: Bool
     /// In which its engine takes families; none from a program that doesn't say.
     var formats: [String]
+    /// The newest cluster version that its build supports.
+    var newestVersion: ClusterVersion
     /// The addresses with which it was started.
     var cluster: [String]
     var answer: BootstrapCore.Answer
@@ -66,7 +68,7 @@ struct PeerCalls: Sendable {
         return Identified(
             id: ReplicaID(response.id), clusterID: response.clusterID.array,
             isShortOfSpace: response.shortOfSpace, blockedAt: response.blockedAt, wasMember: response.wasMember,
-            formats: response.formats, cluster: response.cluster,
+            formats: response.formats, newestVersion: ClusterVersion(newestOf: response), cluster: response.cluster,
             answer: BootstrapCore.Answer(incarnation: found, record: record))
     }
 
@@ -120,13 +122,15 @@ struct PeerCalls: Sendable {
 
     /// Has a source note what changes in a shard that the group `target` copies, or go on with that.
     func prepare(
-        _ shard: ShardEpoch, for target: GroupID, _ pace: CopyPace, _ source: inout SourceGroup
+        _ shard: ShardEpoch, for target: GroupID, at version: ClusterVersion, _ pace: CopyPace,
+        _ source: inout SourceGroup
     ) async throws -> PreparedShard {
         var request = Flotilla_V1_PrepareShardRequest()
         request.party = source.party.wire
         request.shard = shard.shard.rawValue
         request.epoch = shard.epoch
         request.to = target.rawValue
+        request.activeVersion = version.rawValue
         request.needsHashes = pace.needsHashes
         if let bytes = pace.bytesAllowed { request.bytesAllowed = bytes }
         let prepared = try await ask(&source) { [request] in try await $0.prepareShard(request, options: $1) }
@@ -154,10 +158,12 @@ struct PeerCalls: Sendable {
     /// Whoever answers leads, and is asked first from then on.
     /// - Parameter index: the copies have what the source had applied there.
     func freeze(
-        _ shard: ShardEpoch, for target: GroupID, after index: LogIndex?, _ source: inout SourceGroup
+        _ shard: ShardEpoch, for target: GroupID, at version: ClusterVersion, after index: LogIndex?,
+        _ source: inout SourceGroup
     ) async throws -> FrozenShard {
         var request = Flotilla_V1_ShardEpoch(shard)
         if let index { request.after = index }
+        request.activeVersion = version.rawValue
         request.party = source.party.wire
         request.to = target.rawValue
         let frozen = try await ask(&source) { [request] in try await $0.freezeShard(request, options: $1) }

@@ -17,6 +17,7 @@ final class PeerProbe: Sendable {
         var heardAt: UInt64?
         /// As it said last; none before that.
         var formats: [String] = []
+        var isUnsupported: Bool = false
     }
 
     private let peers = Mutex<[ReplicaID: Peer]>([:])
@@ -24,8 +25,10 @@ final class PeerProbe: Sendable {
     /// - Parameters:
     ///   - members: the others, as of now.
     ///   - ask: what the member answers, if it does. Has its own deadline.
+    ///   - unsupported: receives the addresses of members whose build is too old, after each round.
     func run(
-        members: @Sendable () -> [Member], ask: @escaping @Sendable (Member) async -> Identified?
+        members: @Sendable () -> [Member], ask: @escaping @Sendable (Member) async -> Identified?,
+        unsupported: @Sendable ([String]) -> Void
     ) async {
         while !Task.isCancelled {
             let members = members()
@@ -37,6 +40,7 @@ final class PeerProbe: Sendable {
                     peers[member.id, default: Peer(address: member.address)].address = member.address
                 }
             }
+            unsupported(peers.withLock { $0.values.filter(\.isUnsupported).map(\.address) }.sorted())
             try? await Task.sleep(for: Self.interval)
         }
     }
@@ -66,6 +70,7 @@ final class PeerProbe: Sendable {
             peer.last = nanoseconds
             peer.heardAt = now
             peer.formats = answer.formats
+            peer.isUnsupported = answer.newestVersion < ClusterVersion.supported.lowerBound
             peers[member.id] = peer
         }
     }

@@ -73,6 +73,12 @@ package enum MetricsPage {
                 "flotilla_server_peer_lag_entries", "Log entries by which a member lags the leader.",
                 status.lastIndex - min(status.lastIndex, member.matchIndex), [("To", "\(member.id)")])
         }
+        if let versions = status.versions { self.versions(versions, &page) }
+        for kind in NodeStatus.Alarm.Kind.known {
+            page.gauge(
+                "flotilla_server_alarm", "Whether the alarm is raised.",
+                status.alarms.contains { $0.kind == kind } ? 1 : UInt64(0), [("kind", kind.rawValue)])
+        }
         if status.gid != .controller { moves(status, &page) }
         if let redis = status.redis { self.redis(redis, &page) }
         shards(status.shards, &page)
@@ -86,6 +92,18 @@ package enum MetricsPage {
         page.gauge("process_max_fds", "File descriptor limit.", process.descriptorsMax)
         page.counter("process_cpu_seconds_total", "User and system CPU time.", process.cpuSeconds)
         return page.text
+    }
+
+    private static func versions(_ versions: NodeStatus.Versions, _ page: inout MetricsText) {
+        page.gauge(
+            "flotilla_build_info", "Always 1; the label names the build.", UInt64(1), [("build", versions.build)])
+        page.gauge("flotilla_cluster_version", "The active cluster version.", UInt64(versions.active.rawValue))
+        page.gauge(
+            "flotilla_cluster_version_supported", "The newest cluster version that this build supports.",
+            UInt64(versions.supported.upperBound.rawValue))
+        page.gauge(
+            "flotilla_upgrade_finalization_pending", "Whether the build supports a newer version than the active one.",
+            versions.isFinalizationPending ? 1 : UInt64(0))
     }
 
     private static func redis(_ usage: NodeStatus.Redis, _ page: inout MetricsText) {

@@ -469,28 +469,37 @@ public nonisolated struct Flotilla_V1_Config: Sendable {
   fileprivate var _changedAtMs: UInt64? = nil
 }
 
-public nonisolated struct Flotilla_V1_ConfigResponse: Sendable {
+public nonisolated struct Flotilla_V1_ConfigResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   public var config: Flotilla_V1_Config {
-    get {_config ?? Flotilla_V1_Config()}
-    set {_config = newValue}
+    get {_storage._config ?? Flotilla_V1_Config()}
+    set {_uniqueStorage()._config = newValue}
   }
   /// Returns true if `config` has been explicitly set.
-  public var hasConfig: Bool {self._config != nil}
+  public var hasConfig: Bool {_storage._config != nil}
   /// Clears the value of `config`. Subsequent reads from it will return its default value.
-  public mutating func clearConfig() {self._config = nil}
+  public mutating func clearConfig() {_uniqueStorage()._config = nil}
 
   /// Where the controller's members are, for whoever asks again once those that it was told have been replaced.
-  public var controllers: [String] = []
+  public var controllers: [String] {
+    get {_storage._controllers}
+    set {_uniqueStorage()._controllers = newValue}
+  }
+
+  /// The controller has not verified this map. Clients may route by it; groups must not act on it.
+  public var unverified: Bool {
+    get {_storage._unverified}
+    set {_uniqueStorage()._unverified = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _config: Flotilla_V1_Config? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct Flotilla_V1_ReportMoveRequest: Sendable {
@@ -524,6 +533,9 @@ public nonisolated struct Flotilla_V1_ReportGroupRequest: Sendable {
   /// The group's identity (GroupAddresses). Another one than the map has is refused (FAILED_PRECONDITION): the group was
   /// founded anew, and what it had is gone.
   public var identity: Data = Data()
+
+  /// The newest cluster version that the sender's build supports; 0 means 2.
+  public var newestVersion: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -563,6 +575,9 @@ public nonisolated struct Flotilla_V1_ClusterResponse: Sendable {
   public var clusterID: Data = Data()
 
   public var shardCount: UInt32 = 0
+
+  /// The controller's active cluster version; 0 means 2.
+  public var activeVersion: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1270,38 +1285,83 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ConfigResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}config\0\u{1}controllers\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}config\0\u{1}controllers\0\u{1}unverified\0")
+
+  fileprivate class _StorageClass {
+    var _config: Flotilla_V1_Config? = nil
+    var _controllers: [String] = []
+    var _unverified: Bool = false
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _config = source._config
+      _controllers = source._controllers
+      _unverified = source._unverified
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularMessageField(value: &self._config) }()
-      case 2: try { try decoder.decodeRepeatedStringField(value: &self.controllers) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularMessageField(value: &_storage._config) }()
+        case 2: try { try decoder.decodeRepeatedStringField(value: &_storage._controllers) }()
+        case 3: try { try decoder.decodeSingularBoolField(value: &_storage._unverified) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    try { if let v = self._config {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
-    } }()
-    if !self.controllers.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.controllers, fieldNumber: 2)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      try { if let v = _storage._config {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+      } }()
+      if !_storage._controllers.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._controllers, fieldNumber: 2)
+      }
+      if _storage._unverified != false {
+        try visitor.visitSingularBoolField(value: _storage._unverified, fieldNumber: 3)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_ConfigResponse, rhs: Flotilla_V1_ConfigResponse) -> Bool {
-    if lhs._config != rhs._config {return false}
-    if lhs.controllers != rhs.controllers {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._config != rhs_storage._config {return false}
+        if _storage._controllers != rhs_storage._controllers {return false}
+        if _storage._unverified != rhs_storage._unverified {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1349,7 +1409,7 @@ nonisolated extension Flotilla_V1_ReportMoveRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_ReportGroupRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ReportGroupRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}addresses\0\u{3}membership_index\0\u{1}identity\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}addresses\0\u{3}membership_index\0\u{1}identity\0\u{3}newest_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1361,6 +1421,7 @@ nonisolated extension Flotilla_V1_ReportGroupRequest: SwiftProtobuf.Message, Swi
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.addresses) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.membershipIndex) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
       default: break
       }
     }
@@ -1379,6 +1440,9 @@ nonisolated extension Flotilla_V1_ReportGroupRequest: SwiftProtobuf.Message, Swi
     if !self.identity.isEmpty {
       try visitor.visitSingularBytesField(value: self.identity, fieldNumber: 4)
     }
+    if self.newestVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1387,6 +1451,7 @@ nonisolated extension Flotilla_V1_ReportGroupRequest: SwiftProtobuf.Message, Swi
     if lhs.addresses != rhs.addresses {return false}
     if lhs.membershipIndex != rhs.membershipIndex {return false}
     if lhs.identity != rhs.identity {return false}
+    if lhs.newestVersion != rhs.newestVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1448,7 +1513,7 @@ nonisolated extension Flotilla_V1_ClusterRequest: SwiftProtobuf.Message, SwiftPr
 
 nonisolated extension Flotilla_V1_ClusterResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ClusterResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}shard_count\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}shard_count\0\u{3}active_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1458,6 +1523,7 @@ nonisolated extension Flotilla_V1_ClusterResponse: SwiftProtobuf.Message, SwiftP
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.shardCount) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.activeVersion) }()
       default: break
       }
     }
@@ -1470,12 +1536,16 @@ nonisolated extension Flotilla_V1_ClusterResponse: SwiftProtobuf.Message, SwiftP
     if self.shardCount != 0 {
       try visitor.visitSingularUInt32Field(value: self.shardCount, fieldNumber: 2)
     }
+    if self.activeVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.activeVersion, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_ClusterResponse, rhs: Flotilla_V1_ClusterResponse) -> Bool {
     if lhs.clusterID != rhs.clusterID {return false}
     if lhs.shardCount != rhs.shardCount {return false}
+    if lhs.activeVersion != rhs.activeVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -222,6 +222,9 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
   /// With shard: as it is frozen. Otherwise an earlier export will do, and the asker follows the changes since.
   public var whole: Bool = false
 
+  /// The newest cluster version that the receiver's build supports; 0 means 2.
+  public var newestVersion: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_What: Equatable, Sendable {
@@ -411,6 +414,9 @@ public nonisolated struct Flotilla_V1_IdentifyResponse: Sendable {
   /// Forms in which its engine takes families.
   public var formats: [String] = []
 
+  /// The newest cluster version that its build supports; 0 in releases cada8d8 and 70b7754.
+  public var newestVersion: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -447,6 +453,9 @@ public nonisolated struct Flotilla_V1_ShardEpoch: Sendable {
   public var hasAfter: Bool {self._after != nil}
   /// Clears the value of `after`. Subsequent reads from it will return its default value.
   public mutating func clearAfter() {self._after = nil}
+
+  /// Freezing: the target group's active cluster version; 0 means 2.
+  public var activeVersion: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -529,6 +538,9 @@ public nonisolated struct Flotilla_V1_PrepareShardRequest: Sendable {
   public var hasBytesAllowed: Bool {self._bytesAllowed != nil}
   /// Clears the value of `bytesAllowed`. Subsequent reads from it will return its default value.
   public mutating func clearBytesAllowed() {self._bytesAllowed = nil}
+
+  /// The target group's active cluster version; 0 means 2.
+  public var activeVersion: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1078,7 +1090,7 @@ nonisolated extension Flotilla_V1_Party: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OpenExportRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1125,6 +1137,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
       }()
       case 7: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.whole) }()
+      case 9: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
       default: break
       }
     }
@@ -1164,6 +1177,9 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if self.whole != false {
       try visitor.visitSingularBoolField(value: self.whole, fieldNumber: 8)
     }
+    if self.newestVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1174,6 +1190,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if lhs.what != rhs.what {return false}
     if lhs.formats != rhs.formats {return false}
     if lhs.whole != rhs.whole {return false}
+    if lhs.newestVersion != rhs.newestVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1484,7 +1501,7 @@ nonisolated extension Flotilla_V1_IdentifyRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1502,6 +1519,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.blockedAt) }()
       case 9: try { try decoder.decodeSingularBoolField(value: &self.wasMember) }()
       case 10: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
+      case 11: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
       default: break
       }
     }
@@ -1538,6 +1556,9 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if !self.formats.isEmpty {
       try visitor.visitRepeatedStringField(value: self.formats, fieldNumber: 10)
     }
+    if self.newestVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1552,6 +1573,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if lhs.blockedAt != rhs.blockedAt {return false}
     if lhs.wasMember != rhs.wasMember {return false}
     if lhs.formats != rhs.formats {return false}
+    if lhs.newestVersion != rhs.newestVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1559,7 +1581,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
 
 nonisolated extension Flotilla_V1_ShardEpoch: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ShardEpoch"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}shard\0\u{1}epoch\0\u{1}to\0\u{1}party\0\u{1}after\0\u{c}\u{1}\u{1}")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\u{2}shard\0\u{1}epoch\0\u{1}to\0\u{1}party\0\u{1}after\0\u{3}active_version\0\u{c}\u{1}\u{1}")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1572,6 +1594,7 @@ nonisolated extension Flotilla_V1_ShardEpoch: SwiftProtobuf.Message, SwiftProtob
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.to) }()
       case 5: try { try decoder.decodeSingularMessageField(value: &self._party) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self._after) }()
+      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.activeVersion) }()
       default: break
       }
     }
@@ -1597,6 +1620,9 @@ nonisolated extension Flotilla_V1_ShardEpoch: SwiftProtobuf.Message, SwiftProtob
     try { if let v = self._after {
       try visitor.visitSingularUInt64Field(value: v, fieldNumber: 6)
     } }()
+    if self.activeVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.activeVersion, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1606,6 +1632,7 @@ nonisolated extension Flotilla_V1_ShardEpoch: SwiftProtobuf.Message, SwiftProtob
     if lhs.epoch != rhs.epoch {return false}
     if lhs.to != rhs.to {return false}
     if lhs._after != rhs._after {return false}
+    if lhs.activeVersion != rhs.activeVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1686,7 +1713,7 @@ nonisolated extension Flotilla_V1_HandOverResponse: SwiftProtobuf.Message, Swift
 
 nonisolated extension Flotilla_V1_PrepareShardRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".PrepareShardRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}party\0\u{1}shard\0\u{1}epoch\0\u{1}to\0\u{3}needs_hashes\0\u{3}bytes_allowed\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}party\0\u{1}shard\0\u{1}epoch\0\u{1}to\0\u{3}needs_hashes\0\u{3}bytes_allowed\0\u{3}active_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1700,6 +1727,7 @@ nonisolated extension Flotilla_V1_PrepareShardRequest: SwiftProtobuf.Message, Sw
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.to) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.needsHashes) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self._bytesAllowed) }()
+      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.activeVersion) }()
       default: break
       }
     }
@@ -1728,6 +1756,9 @@ nonisolated extension Flotilla_V1_PrepareShardRequest: SwiftProtobuf.Message, Sw
     try { if let v = self._bytesAllowed {
       try visitor.visitSingularUInt64Field(value: v, fieldNumber: 6)
     } }()
+    if self.activeVersion != 0 {
+      try visitor.visitSingularUInt32Field(value: self.activeVersion, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1738,6 +1769,7 @@ nonisolated extension Flotilla_V1_PrepareShardRequest: SwiftProtobuf.Message, Sw
     if lhs.to != rhs.to {return false}
     if lhs.needsHashes != rhs.needsHashes {return false}
     if lhs._bytesAllowed != rhs._bytesAllowed {return false}
+    if lhs.activeVersion != rhs.activeVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

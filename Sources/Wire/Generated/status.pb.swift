@@ -479,6 +479,21 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._conditionReason = newValue}
   }
 
+  /// Absent in releases cada8d8 and 70b7754.
+  public var versions: Flotilla_V1_NodeVersions {
+    get {_storage._versions ?? Flotilla_V1_NodeVersions()}
+    set {_uniqueStorage()._versions = newValue}
+  }
+  /// Returns true if `versions` has been explicitly set.
+  public var hasVersions: Bool {_storage._versions != nil}
+  /// Clears the value of `versions`. Subsequent reads from it will return its default value.
+  public mutating func clearVersions() {_uniqueStorage()._versions = nil}
+
+  public var alarms: [Flotilla_V1_NodeAlarm] {
+    get {_storage._alarms}
+    set {_uniqueStorage()._alarms = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -969,6 +984,46 @@ public nonisolated struct Flotilla_V1_ReplaceMember: Sendable {
   public init() {}
 }
 
+public nonisolated struct Flotilla_V1_NodeVersions: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The release number and commit.
+  public var build: String = String()
+
+  /// The range of cluster versions at which the build can run.
+  public var oldest: UInt32 = 0
+
+  public var newest: UInt32 = 0
+
+  /// The version that the node's replica has applied.
+  public var active: UInt32 = 0
+
+  /// Builds that lack this version refuse the node's directory.
+  public var prepared: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// A problem that needs an operator.
+public nonisolated struct Flotilla_V1_NodeAlarm: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// A stable name for programs.
+  public var kind: String = String()
+
+  public var message: String = String()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "flotilla.v1"
@@ -1026,7 +1081,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1067,6 +1122,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _hotKeys: [Flotilla_V1_HotKey] = []
     var _redis: Flotilla_V1_RedisMetrics? = nil
     var _conditionReason: Flotilla_V1_ConditionReason = .unspecified
+    var _versions: Flotilla_V1_NodeVersions? = nil
+    var _alarms: [Flotilla_V1_NodeAlarm] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1115,6 +1172,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _hotKeys = source._hotKeys
       _redis = source._redis
       _conditionReason = source._conditionReason
+      _versions = source._versions
+      _alarms = source._alarms
     }
   }
 
@@ -1171,6 +1230,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 36: try { try decoder.decodeRepeatedMessageField(value: &_storage._hotKeys) }()
         case 37: try { try decoder.decodeSingularMessageField(value: &_storage._redis) }()
         case 38: try { try decoder.decodeSingularEnumField(value: &_storage._conditionReason) }()
+        case 39: try { try decoder.decodeSingularMessageField(value: &_storage._versions) }()
+        case 40: try { try decoder.decodeRepeatedMessageField(value: &_storage._alarms) }()
         default: break
         }
       }
@@ -1297,6 +1358,12 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if _storage._conditionReason != .unspecified {
         try visitor.visitSingularEnumField(value: _storage._conditionReason, fieldNumber: 38)
       }
+      try { if let v = _storage._versions {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 39)
+      } }()
+      if !_storage._alarms.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._alarms, fieldNumber: 40)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1344,6 +1411,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._hotKeys != rhs_storage._hotKeys {return false}
         if _storage._redis != rhs_storage._redis {return false}
         if _storage._conditionReason != rhs_storage._conditionReason {return false}
+        if _storage._versions != rhs_storage._versions {return false}
+        if _storage._alarms != rhs_storage._alarms {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -2267,6 +2336,91 @@ nonisolated extension Flotilla_V1_ReplaceMember: SwiftProtobuf.Message, SwiftPro
   public static func ==(lhs: Flotilla_V1_ReplaceMember, rhs: Flotilla_V1_ReplaceMember) -> Bool {
     if lhs.id != rhs.id {return false}
     if lhs.address != rhs.address {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_NodeVersions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".NodeVersions"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}build\0\u{1}oldest\0\u{1}newest\0\u{1}active\0\u{1}prepared\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.build) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.oldest) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.newest) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.active) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.prepared) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.build.isEmpty {
+      try visitor.visitSingularStringField(value: self.build, fieldNumber: 1)
+    }
+    if self.oldest != 0 {
+      try visitor.visitSingularUInt32Field(value: self.oldest, fieldNumber: 2)
+    }
+    if self.newest != 0 {
+      try visitor.visitSingularUInt32Field(value: self.newest, fieldNumber: 3)
+    }
+    if self.active != 0 {
+      try visitor.visitSingularUInt32Field(value: self.active, fieldNumber: 4)
+    }
+    if self.prepared != 0 {
+      try visitor.visitSingularUInt32Field(value: self.prepared, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_NodeVersions, rhs: Flotilla_V1_NodeVersions) -> Bool {
+    if lhs.build != rhs.build {return false}
+    if lhs.oldest != rhs.oldest {return false}
+    if lhs.newest != rhs.newest {return false}
+    if lhs.active != rhs.active {return false}
+    if lhs.prepared != rhs.prepared {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_NodeAlarm: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".NodeAlarm"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}message\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.message) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.message.isEmpty {
+      try visitor.visitSingularStringField(value: self.message, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_NodeAlarm, rhs: Flotilla_V1_NodeAlarm) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.message != rhs.message {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -19,6 +19,8 @@ extension NodeStatus {
         clusterID = wire.clusterID.array
         (leaderAddress, config, logTimeMs) = (wire.leaderAddress, wire.config, wire.logTimeMs)
         (engine, version) = (wire.engine, wire.version)
+        if wire.hasVersions { versions = Versions(wire.versions) }
+        alarms = wire.alarms.map { Alarm(Alarm.Kind(rawValue: $0.kind), $0.message) }
         if !wire.condition.isEmpty || wire.conditionReason != .unspecified {
             obstacle = Obstacle(
                 Obstacle.Reason.allCases.first { $0.wire == wire.conditionReason } ?? .unknown, wire.condition)
@@ -80,6 +82,12 @@ extension NodeStatus {
         if let leaderID { wire.leaderID = leaderID }
         (wire.leaderAddress, wire.config, wire.logTimeMs) = (leaderAddress, config, logTimeMs)
         (wire.engine, wire.version) = (engine, version)
+        if let versions { wire.versions = versions.wire }
+        wire.alarms = alarms.map { alarm in
+            var row = Flotilla_V1_NodeAlarm()
+            (row.kind, row.message) = (alarm.kind.rawValue, alarm.message)
+            return row
+        }
         if let obstacle { (wire.conditionReason, wire.condition) = (obstacle.reason.wire, obstacle.sentence) }
         (wire.startedMs, wire.httpAddress, wire.respAddress) = (startedAt, httpAddress, respAddress)
         if let redis {

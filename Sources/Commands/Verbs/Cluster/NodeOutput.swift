@@ -85,6 +85,10 @@ struct NodeOutput: Encodable {
     var lastSeen: String?
     var engine: String?
     var version: String?
+    var build: String?
+    var clusterVersion: ClusterVersion?
+    var finalizationPending: Bool?
+    var alarms: [NodeStatus.Alarm]?
     var config: UInt64?
     var firstIndex: UInt64?
     var lastIndex: UInt64?
@@ -117,12 +121,16 @@ struct NodeOutput: Encodable {
         lastSeen = node.askedAt.formatted(.iso8601)
         engine = status.engine
         version = status.version
+        build = status.build
+        clusterVersion = status.versions?.active
+        finalizationPending = status.versions?.isFinalizationPending
+        alarms = status.alarms
         config = status.config
         firstIndex = status.firstIndex
         lastIndex = status.lastIndex
         snapshotsInstalled = status.snapshotsInstalled
         snapshotsSent = status.snapshotsSent
-        condition = status.obstacle?.sentence ?? Self.clock(status)
+        condition = status.problem ?? Self.clock(status)
         conditionReason = status.obstacle?.reason
         logTimeMs = status.logTimeMs == 0 ? nil : status.logTimeMs
         shards = status.shards.map { ShardOutput($0, of: status.gid) }
@@ -148,14 +156,16 @@ func nodesText(_ nodes: [AskedNode]) -> String {
     let rows = nodes.map { node -> [String] in
         let output = NodeOutput(node)
         guard node.status != nil else {
-            return ["\(output.id)", output.address, "Offline", "-", "-", "-", "-", "-", "-", ""]
+            return ["\(output.id)", output.address, "Offline", "-", "-", "-", "-", "-", "-", "-", ""]
         }
         return [
             "\(output.id)", output.address, output.role, "\(output.term)", "\(output.commitIndex)",
             "\(output.lastApplied)", humanBytes(output.storageBytes), output.engine ?? "",
-            "\(output.snapshotsInstalled ?? 0)", output.condition ?? "",
+            "\(output.snapshotsInstalled ?? 0)", output.build ?? "",
+            output.condition ?? (output.finalizationPending == true ? "finalization pending" : ""),
         ]
     }
     return tableText(
-        ["ID", "ADDRESS", "ROLE", "TERM", "COMMIT", "APPLIED", "STORAGE", "ENGINE", "SNAPSHOTS", "CONDITION"], rows)
+        ["ID", "ADDRESS", "ROLE", "TERM", "COMMIT", "APPLIED", "STORAGE", "ENGINE", "SNAPSHOTS", "BUILD", "CONDITION"],
+        rows)
 }

@@ -11,12 +11,16 @@ internal import Wire
 struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     let node: Node<ControllerMachine>
     let desk: ControllerDesk
+    let monitor: ControllerMonitor
 
     private func execute(_ command: ControllerCommand, _ requestID: Data) async throws -> Flotilla_V1_ConfigResponse {
         guard requestID.count <= Limits.requestIDBytesMax else {
             throw KvError(
                 .invalidArgument,
                 "the request's id has \(requestID.count) bytes; it has at most \(Limits.requestIDBytesMax)")
+        }
+        if let reason = monitor.holdReason, let host = node.host {
+            throw host.status.role == .leader ? KvError(.busy, reason, retryAfterMilliseconds: 100) : node.notLeader()
         }
         // Whatever came of it: who waits for a newer map is woken by the end of commands.
         defer { desk.changed() }
@@ -37,6 +41,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     private func response(_ held: HeldMap) -> Flotilla_V1_ConfigResponse {
         var response = Flotilla_V1_ConfigResponse()
         response.config = held.wire
+        response.unverified = !monitor.isVerified(held.map)
         response.controllers = node.host?.status.membership.members.map(node.address(of:)) ?? []
         return response
     }
@@ -152,6 +157,10 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     func reportGroup(
         request: Flotilla_V1_ReportGroupRequest, context: ServerContext
     ) async throws -> Flotilla_V1_ConfigResponse {
+        // A group serves nothing before its first report, so this also covers `join --force` and `give-up`.
+        try VersionGate.checkBuild(
+            of: "the leader of group \(request.gid)", supports: ClusterVersion(reported: request.newestVersion),
+            needs: node.activeVersion())
         for address in request.addresses where Address(toCall: address) == nil {
             throw KvError(.invalidArgument, "\"\(address)\" is not an address; give HOST:PORT")
         }
@@ -238,6 +247,7 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         var response = Flotilla_V1_ClusterResponse()
         response.clusterID = Data(map.clusterID)
         response.shardCount = UInt32(map.shardCount)
+        response.activeVersion = try node.activeVersion().rawValue
         return response
     }
 }

@@ -55,6 +55,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response.blockedAt = node.blockedAt
         response.wasMember = node.directory.identity.hasJoined == true
         response.formats = node.engine.capabilities.formats
+        response.newestVersion = ClusterVersion.newest.rawValue
         return response
     }
 
@@ -108,7 +109,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             question,
             of: Party(
                 clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array),
-            formats: request.formats,
+            formats: request.formats, receiverSupports: ClusterVersion(reported: request.newestVersion),
             openShard: { try await needMoves().source.openExport(of: $0, isWhole: $1, formats: request.formats) })
         var export = Flotilla_V1_Export()
         export.id = offer.id
@@ -144,8 +145,16 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
 
     // MARK: - Moves
 
+    private func checkMigration(of shard: UInt32, to gid: UInt64, at version: UInt32) async throws {
+        let (source, target) = (try node.activeVersion(), ClusterVersion(reported: version))
+        guard target < source else { return }
+        let record = try await node.read { [node] in try GroupReader(node.layout, in: $0).record(ShardID(shard)) }
+        try VersionGate.checkMigration(of: record, source: source, to: GroupID(gid), target: target)
+    }
+
     func freezeShard(request: Flotilla_V1_ShardEpoch, context: ServerContext) async throws -> Flotilla_V1_FrozenShard {
         try node.check(Party(request.party))
+        try await checkMigration(of: request.shard, to: request.to, at: request.activeVersion)
         let frozen = try await needMoves().source.freeze(
             ShardEpoch(request), for: GroupID(request.to), after: request.hasAfter ? request.after : nil)
         var response = Flotilla_V1_FrozenShard()
@@ -161,6 +170,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         request: Flotilla_V1_PrepareShardRequest, context: ServerContext
     ) async throws -> Flotilla_V1_PreparedShard {
         try node.check(Party(request.party))
+        try await checkMigration(of: request.shard, to: request.to, at: request.activeVersion)
         let pace = CopyPace(
             needsHashes: request.needsHashes, bytesAllowed: request.hasBytesAllowed ? request.bytesAllowed : nil)
         let prepared = try await needMoves().source.prepare(

@@ -1,0 +1,79 @@
+internal import Engines
+internal import Keyspace
+internal import Logging
+internal import RaftHost
+internal import RaftLog
+internal import Sharding
+
+/// The cluster version of one node.
+extension Node {
+    /// Addresses a request to another member of this Raft group.
+    var party: Party { Party(clusterID: clusterID, gid: options.gid, identity: groupIdentity) }
+
+    /// The version that this replica has applied.
+    func activeVersion() throws(EngineError) -> ClusterVersion {
+        // Both shortcuts keep status requests off the disk outside a finalization.
+        if preparedVersion == .v2 { return .v2 }
+        if isAtNewestVersion { return .newest }
+        let snapshot: any ReadSnapshot = try engine.snapshot()
+        defer { snapshot.close() }
+        let version: ClusterVersion = try ClusterVersion(of: layout, in: snapshot)
+        if version == .newest { isAtNewestVersion = true }
+        return version
+    }
+
+    var preparedVersion: ClusterVersion { ClusterVersion(directoryFormat: directory.identity.format) }
+
+    var versions: NodeStatus.Versions {
+        NodeStatus.Versions(
+            build: serverBuild, supported: ClusterVersion.supported, active: (try? activeVersion()) ?? .v2,
+            prepared: preparedVersion)
+    }
+
+    /// Durably raises the directory format, so that builds without `version` refuse the directory.
+    func prepare(for version: ClusterVersion) async throws {
+        try VersionGate.checkBuild(of: "the node at \(options.address)", supports: .newest, needs: version)
+        guard preparedVersion < version else { return }
+        try await offload { [directory] in try directory.raiseFormat(to: version.directoryFormat) }
+        log.info("prepared for cluster version \(version): the directory has format \(version.directoryFormat)")
+    }
+
+    /// Refuses a node that is too old to join this group or cluster.
+    func checkBuild(of peer: Identified, at address: String) throws(KvError) {
+        try VersionGate.checkBuild(of: "the node at \(address)", supports: peer.newestVersion, needs: preparedVersion)
+    }
+
+    /// Reports members that run cada8d8. They cannot decode this build's Raft messages, so they receive no entries.
+    func reportUnsupportedPeers(_ addresses: [String]) {
+        alarms[.unsupportedPeer] =
+            addresses.isEmpty
+            ? nil
+            : "release cada8d8 runs at \(addresses.joined(separator: ", ")) and cannot share a group with this build; "
+                + "upgrade all nodes of the cluster"
+    }
+
+    func reportUnsupportedEntry() {
+        let index: String = host.map { " at index \($0.status.applied + 1)" } ?? ""
+        alarms[.unsupportedEntry] =
+            "stopped applying\(index): build \(serverBuild) does not understand this committed log entry; upgrade "
+            + "the node to resume"
+    }
+
+    /// Runs `step` until the task is cancelled or `step` returns `nil`: after the delay that it returns, and after every
+    /// change of role or membership.
+    func repeatOnChange(_ step: () async -> Milliseconds?) async {
+        let (wakeups, post) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let follower: UInt64 = follow { post.yield() }
+        var timer: Task<Void, Never>?
+        defer {
+            unfollow(follower)
+            timer?.cancel()
+        }
+        post.yield()
+        for await _ in wakeups {
+            timer?.cancel()
+            guard let delay = await step() else { return }
+            timer = Alarm.ring(at: HostClock.monotonic() + delay) { post.yield() }
+        }
+    }
+}

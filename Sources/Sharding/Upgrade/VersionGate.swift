@@ -1,0 +1,35 @@
+package import Keyspace
+
+/// The checks that keep data of a cluster version away from nodes and groups that lack it.
+package enum VersionGate {
+    /// Refuses a feature until its version is active.
+    package static func checkFeature(
+        _ feature: String, needs required: ClusterVersion, active: ClusterVersion
+    ) throws(KvError) {
+        guard active < required else { return }
+        throw KvError(
+            .failedPrecondition,
+            "\(feature) needs cluster version \(required), but version \(active) is active; upgrade every node, then "
+                + "run `flotilla upgrade finalize`")
+    }
+
+    /// Refuses a new member, a new group or the receiver of a snapshot if its build is too old.
+    package static func checkBuild(
+        of subject: String, supports newest: ClusterVersion, needs required: ClusterVersion
+    ) throws(KvError) {
+        guard newest < required else { return }
+        throw KvError(
+            .failedPrecondition,
+            "\(subject) supports cluster versions up to \(newest), but version \(required) is required; upgrade it")
+    }
+
+    /// Refuses to copy or freeze a shard for a group whose active version is older than the source's.
+    ///
+    /// A frozen shard passes: its rows have not changed since it last passed, and a refusal would keep it unavailable.
+    package static func checkMigration(
+        of record: ShardRecord?, source: ClusterVersion, to gid: GroupID, target: ClusterVersion
+    ) throws(KvError) {
+        if case .frozen? = record?.state { return }
+        try checkFeature("receiving this shard in group \(gid)", needs: source, active: target)
+    }
+}

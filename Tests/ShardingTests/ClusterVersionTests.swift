@@ -1,0 +1,90 @@
+import Engines
+import Keyspace
+import RaftLog
+import Sharding
+import Testing
+
+@Suite struct ClusterVersionTests {
+    private let member = Incarnation(high: 1, low: 1)
+
+    private func version(_ bench: MachineBench<some StateMachine>) throws -> ClusterVersion {
+        try ClusterVersion(of: SnapshotHeader.read(bench.layout, in: bench.engine.snapshot()).header)
+    }
+
+    @Test func activationNeedsEveryMemberAndNeverGoesBack() throws {
+        let bench = try MachineBench.group()
+        try bench.run(.activateVersion(VersionActivation(.v3, prepared: [Incarnation(high: 2, low: 2)])))
+        #expect(try version(bench) == .v2)
+        try bench.run(.activateVersion(VersionActivation(.v3, prepared: [member])))
+        try bench.run(.activateVersion(VersionActivation(.v2, prepared: [member])))
+        try bench.restart()
+        #expect(try version(bench) == .v3)
+    }
+
+    /// Release 70b7754 skips the entry without expiring the hold.
+    @Test func aRefusedActivationChangesNoControllerRow() throws {
+        let bench = try MachineBench.controller()
+        try bench.run(.hold(id: Array(repeating: 1, count: 16), holder: "backup", lasts: 10))
+        let before = try SnapshotHeader.read(bench.layout, in: bench.engine.snapshot()).header.stateRows
+        bench.now += 1_000
+        try bench.run(.activateVersion(VersionActivation(.v3, prepared: [])), id: [1])
+        #expect(try SnapshotHeader.read(bench.layout, in: bench.engine.snapshot()).header.stateRows == before)
+    }
+
+    @Test func aGroupStopsBeforeAnUnsupportedEntry() throws {
+        let future = VersionActivation(ClusterVersion(rawValue: 99), prepared: [member])
+        let unknownStep: [UInt8] = [20, 17, 0, 0, 0, 1, 1, 107, 99]
+        for payload in [[], [99], [1, 1, 2, 2], unknownStep, GroupCommand.activateVersion(future).encoded] {
+            let bench = try MachineBench.group()
+            let puts = ["before", "after"].map { GroupCommand.write(key: bytes($0), .put(value: [49]), nil).proposal }
+            #expect(try bench.apply([puts[0], payload, puts[1]]) == [.key(.put)])
+            #expect(try bench.get("before") == "1" && bench.get("after") == nil)
+        }
+    }
+
+    @Test(arguments: [[], [0], [0, 99], [0, 4, 1]] as [[UInt8]])
+    func theControllerStopsBeforeAnUnsupportedEntry(payload: [UInt8]) throws {
+        let bench = try MachineBench.controller()
+        let before = bench.storage.applied
+        #expect(try bench.apply([payload, ControllerCommand.join([1: ["a:1"]]).encoded(requestID: [])]) == [])
+        #expect(bench.storage.applied == before && bench.map.groups.isEmpty)
+    }
+
+    @Test func anUnknownMembershipChangeStopsTheReplica() throws {
+        let bench = try MachineBench.group()
+        var storage = bench.storage
+        var request = WriteRequest(serial: 1)
+        let index = storage.applied.position.index + 1
+        request.commands = [.init(entry: Entry(index: index, term: 1, kind: .membership, stamp: 0, payload: [99]))]
+        var batch = StorageBatch(view: try bench.engine.snapshot()) { FamilyID(99) }
+        #expect(try storage.execute(request, in: &batch).completion.waitsFor == ApplyContext.unsupportedEntry)
+        #expect(storage.applied == bench.storage.applied)
+    }
+
+    @Test func aMigrationToAnOlderGroupIsRefusedUnlessTheShardIsFrozen() throws {
+        let serving = ShardRecord(state: .serving, epoch: 1)
+        let error = #expect(throws: KvError.self) {
+            try VersionGate.checkMigration(of: serving, source: .v3, to: 2, target: .v2)
+        }
+        #expect(error?.message.hasSuffix("`flotilla upgrade finalize`") == true)
+        try VersionGate.checkMigration(of: serving, source: .v2, to: 2, target: .v3)
+        let frozen = ShardRecord(state: .frozen(to: 2, epoch: 2), epoch: 1)
+        try VersionGate.checkMigration(of: frozen, source: .v3, to: 2, target: .v2)
+    }
+
+    @Test func finalizationResumesFromAnyState() {
+        func node(_ gid: GroupID, active: ClusterVersion = .v2, prepared: ClusterVersion = .v3) -> UpgradeSurvey.Node {
+            .init(
+                gid: gid, address: "n",
+                versions: .init(build: "", supported: .v2 ... .v3, active: active, prepared: prepared))
+        }
+        let old = UpgradeSurvey.Node(gid: 1, address: "old", versions: .init(legacy: .v2))
+        let down = UpgradeSurvey.Node(gid: 1, address: "down", versions: nil)
+        #expect(UpgradeSurvey([node(0, prepared: .v2), old, down]).next == .blocked([old, down]))
+        #expect(UpgradeSurvey([node(0), node(1, prepared: .v2)]).next == .prepare([node(1, prepared: .v2)]))
+        #expect(UpgradeSurvey([node(0), node(1)]).next == .activate)
+        #expect(UpgradeSurvey([node(0, active: .v3), node(1)]).next == .wait([node(1)]))
+        #expect(UpgradeSurvey([node(0, active: .v3), down]).next == .blocked([down]))
+        #expect(UpgradeSurvey([node(0, active: .v3), node(1, active: .v3), down]).next == .done)
+    }
+}
