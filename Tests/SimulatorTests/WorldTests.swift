@@ -24,6 +24,16 @@ import Testing
         #expect(report.elections > 0 && report.answered > 0 && report.executed > 0)
     }
 
+    @Test func upgradesRollBackAndFinalizeUnderFaults() {
+        let reports = (UInt64(1)...30).map { seed in
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "upgrade")
+            return World.run(options)
+        }
+        #expect(reports.compactMap(\.violation) == [])
+        #expect(reports.contains { $0.rollbacks > 0 && $0.finalizedUnderFaults > 0 && $0.moves > 0 })
+    }
+
     /// What is walked through at all: a world in which nothing happens finds nothing.
     @Test func fifteenSeedsMeetEverythingThatCanHappen() {
         var total = World.run(World.Options(seed: 31))

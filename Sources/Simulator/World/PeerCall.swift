@@ -14,7 +14,7 @@ enum PeerQuestion {
     /// The address of the group's leader.
     case whoLeads
     /// Of the source of a move.
-    case source(SourceQuestion, Party)
+    case source(SourceQuestion, Party, from: ClusterVersion)
     /// Of a member of the own group, in this life.
     case stage(StageOrder, life: Incarnation)
     case openExport(ShardEpoch, Party, isWhole: Bool)
@@ -27,12 +27,14 @@ enum PeerQuestion {
     case closeExport(UInt64)
     /// A snapshot of the group for the member of this life.
     case snapshot(for: Incarnation)
+    case prepareVersion(ClusterVersion)
 }
 
 enum PeerAnswer {
     case identified(NodeCore.Identified)
     case map(ShardMap)
     case done
+    case versionPrepared(Incarnation)
     case leader(String?)
     case prepared(PreparedShard)
     case frozen(FrozenShard)

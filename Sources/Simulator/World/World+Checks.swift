@@ -200,6 +200,21 @@ extension World {
         }
         for (shard, activation) in activated { try checkStaged(shard, activation, node) }
         if hasStepped { try checkServed(node) }
+        if let newest = (nodes[node].shell as? SimulatedReplica<ControllerMachine>)?.machine.map {
+            try checkUnreportedMaps(below: newest.number + 1, node)
+        }
+    }
+
+    /// An expired hold makes a map that no reply carries, also when the command itself is refused.
+    private mutating func checkUnreportedMaps(below end: UInt64, _ node: Int) throws {
+        guard let last = maps.last, end > last.number + 1, let shell = nodes[node].shell else { return }
+        let view: any ReadSnapshot = try nodes[node].disk.observed()
+        defer { view.close() }
+        for number in last.number + 1..<end {
+            if let map = try ControllerMachine.map(number: number, layout: shell.layout, in: view) {
+                try checkMap(map, isHeld: false)
+            }
+        }
     }
 
     /// A command is applied for the first time.
@@ -237,15 +252,7 @@ extension World {
             let isHeld = holds.apply(entry, reply)
             guard case .map(let map) = reply else { return }
             // The end of a hold makes a map of its own, before the command makes the next.
-            if let last = maps.last, map.number > last.number + 1, let shell = nodes[node].shell {
-                let view = try nodes[node].disk.observed()
-                defer { view.close() }
-                for number in last.number + 1..<map.number {
-                    if let between = try ControllerMachine.map(number: number, layout: shell.layout, in: view) {
-                        try checkMap(between, isHeld: false)
-                    }
-                }
-            }
+            try checkUnreportedMaps(below: map.number, node)
             try checkMap(map, isHeld: isHeld)
         case .bytes: return
         }

@@ -10,6 +10,7 @@ extension World {
     /// A process starts on what the node's disk holds.
     mutating func start(_ node: Int) throws {
         let group = groups[nodes[node].group]
+        chooseBuild(node)
         nodes[node].life += 1
         nodes[node].hasStranger = false
         nodes[node].pausedUntil = 0

@@ -189,7 +189,8 @@ extension World {
         _ question: SourceQuestion, _ source: SourceGroup, by node: Int, _ hear: @escaping Hear
     ) throws {
         try askLeader(
-            .source(question, source.party), of: source.addresses, first: source.leader, by: node,
+            .source(question, source.party, from: activeVersion(node)), of: source.addresses, first: source.leader,
+            by: node,
             within: Self.sourcePatience
         ) { world, result, address in
             try hear(&world, Self.answer(result, by: address))
@@ -239,6 +240,9 @@ extension World {
             switch result {
             case .failure(let failure): try hear(&world, Self.failed(failure))
             case .success(.snapshot(let header, let contents)):
+                guard world.prepare(try ClusterVersion(of: header), on: node) else {
+                    return try hear(&world, .failed(MoveAnswer.Failure("the snapshot has a newer cluster version")))
+                }
                 guard let shell = world.nodes[node].shell else { return }
                 world.note(node, "loaded snapshot at \(header.applied.position) for what it lacks")
                 world.report.snapshots += 1

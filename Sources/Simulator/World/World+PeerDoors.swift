@@ -39,8 +39,13 @@ extension World {
             let core = nodes[node].shell?.driver.core
             let leader = core.flatMap { core in core.leader.flatMap { core.membership[$0]?.address } }
             try then(&self, .success(.leader(leader)))
-        case .source(let question, let party):
-            if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
+        case .prepareVersion(let version):
+            guard prepare(version, on: node) else { return try then(&self, .failure(PeerFailure("cannot prepare"))) }
+            try then(&self, .success(.versionPrepared(nodes[node].incarnation)))
+        case .source(let question, let party, let version):
+            if let error = try misdirected(party, node) ?? versionRefusal(of: question, from: version, on: node) {
+                return try then(&self, .failure(PeerFailure(error)))
+            }
             try answer(question, on: node, then: then)
         case .handOver(let shard, let party, let gid, let leader):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }

@@ -43,6 +43,12 @@ extension World.Options: RunOptions {
     }
 
     public mutating func use(scenario: String) -> Bool {
+        if scenario == "upgrade" {
+            upgrades = true
+            // The last nodes restart after the faults have ended.
+            healingTime = 12_000
+            return true
+        }
         guard let known = World.Scenario(rawValue: scenario) else { return false }
         use(known)
         return true

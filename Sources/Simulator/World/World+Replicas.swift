@@ -96,6 +96,7 @@ extension World {
         }
         let written = try shell.write()
         try noteApplied(written.applied, node)
+        try checkVersion(node)
         for completion in written.completions { try completed(completion, node) }
         for answer in written.answers { try answered(answer.token, answer.reply, node) }
         for token in written.abandoned { try outcomeUnknown(token, node) }
@@ -187,14 +188,16 @@ extension World {
         let position = parcel.header.applied.position
         let isFull = nodes[parcel.to].fullUntil > now
         if isFull { note(parcel.to, "no room for a snapshot") }
-        if let shell = nodes[parcel.to].shell, !isFull {
+        let version: ClusterVersion = try ClusterVersion(of: parcel.header)
+        let isAccepted: Bool = nodes[parcel.to].shell != nil && !isFull && prepare(version, on: parcel.to)
+        if let shell = nodes[parcel.to].shell, isAccepted {
             let install = try shell.load(parcel.header, parcel.contents)
             note(parcel.to, "loaded snapshot at \(position)")
             report.snapshots += 1
             post(.install(install), to: parcel.to)
         }
         guard nodes[parcel.from].shell != nil, nodes[parcel.from].life == parcel.fromLife else { return }
-        let delivered = nodes[parcel.to].shell == nil || isFull ? nil : position.index
+        let delivered = isAccepted ? position.index : nil
         post(.snapshotEnded(to: nodes[parcel.to].id, delivered), to: parcel.from)
     }
 }

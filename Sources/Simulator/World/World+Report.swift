@@ -46,6 +46,9 @@ extension World {
         public var repeats = 0
         public var sessions = 0
         public var clientCrashes = 0
+        /// Restarts with the old build after the new one, and runs that finalized before the faults ended.
+        public var rollbacks: Int = 0
+        public var finalizedUnderFaults: Int = 0
 
         /// Counts another run in.
         public mutating func add(_ other: Report) {
@@ -78,6 +81,8 @@ extension World {
             repeats += other.repeats
             sessions += other.sessions
             clientCrashes += other.clientCrashes
+            rollbacks += other.rollbacks
+            finalizedUnderFaults += other.finalizedUnderFaults
         }
 
         public var summary: String {
@@ -90,7 +95,8 @@ extension World {
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(sessions) sessions, \(clientCrashes) clients crashed"
-            return cluster + ", " + clients
+            let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
+            return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
         }
     }
 }

@@ -23,6 +23,8 @@ public struct World {
         public var seed: UInt64
         public var plant: Plant?
         public var scenario: Scenario?
+        /// Adds a rolling upgrade to the usual faults.
+        public var upgrades: Bool = false
         /// Virtual milliseconds with faults.
         public var faultyTime: UInt64 = 12_000
         /// Virtual milliseconds in which everything must have converged afterwards.
@@ -77,6 +79,7 @@ public struct World {
         case targetIsLost(ShardEpoch)
         case groupIsLost(GroupID)
         case `operator`
+        case upgrade
         case heal
         case leadersAreDue
         case end
@@ -207,6 +210,7 @@ public struct World {
             queue.schedule(.fault, at: 1_500)
         }
         queue.schedule(.operator, at: 1_000)
+        if options.upgrades { queue.schedule(.upgrade, at: 1_500) }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)
@@ -227,6 +231,7 @@ public struct World {
         }
         try checkConvergence()
         try checkScenario()
+        try checkFinalized()
         try checkHistories()
     }
 
@@ -308,7 +313,10 @@ public struct World {
         case .targetIsLost(let shard): try loseTarget(of: shard)
         case .groupIsLost(let gid): try loseGroup(gid)
         case .operator: try operate()
-        case .heal: heal()
+        case .upgrade: try advanceUpgrade()
+        case .heal:
+            try countEarlyFinalization()
+            heal()
         case .leadersAreDue: try checkLeaders()
         case .end: break
         }
@@ -326,7 +334,7 @@ public struct World {
         case .request(let request): request.to
         case .peerAnswer(let call, _), .liveness(let call): peerCalls[call]?.from
         case .streamSends, .streamAlarm, .streamBreaks, .answer, .attemptEnds, .callEnds, .client, .administrator,
-            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .heal, .leadersAreDue, .end:
+            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .upgrade, .heal, .leadersAreDue, .end:
             nil
         }
     }

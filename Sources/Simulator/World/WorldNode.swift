@@ -34,6 +34,8 @@ final class WorldNode {
 
     /// What the directory says beside the engine.
     var directory = Directory()
+    /// The newest cluster version that the running build supports.
+    var build: ClusterVersion = .newest
 
     // Of the process.
     /// Its life; `nil`: there is no process.
@@ -87,6 +89,8 @@ final class WorldNode {
     struct Directory {
         var cluster: [UInt8] = []
         var hasJoined = false
+        /// Builds that lack this version refuse the directory.
+        var prepared: ClusterVersion = .v2
         /// What an earlier process was fetching.
         var leftovers: [ShardEpoch: (manifests: [FamilyManifest], rows: [FamilyRow])] = [:]
     }
