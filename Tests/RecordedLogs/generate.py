@@ -1,0 +1,127 @@
+"""Prints a log with every command kind of a cluster version: generate.py controller|group VERSION
+
+The encoders follow the format reference and share no code with the product.
+"""
+
+import random
+import struct
+import sys
+
+START = 1_000_000
+STEP = 100
+MEMBER = struct.pack("<QQ", 1, 1)
+ACTIVATE_3 = struct.pack("<I", 3) + b"\x01" + MEMBER
+
+
+def encode(*fields):
+    """Integers become varints and strings blobs; bytes are copied."""
+    out = bytearray()
+    for field in fields:
+        if isinstance(field, str):
+            out += encode(len(field)) + field.encode()
+        elif isinstance(field, bytes):
+            out += field
+        else:
+            while field >= 0x80:
+                out.append(field & 0x7F | 0x80)
+                field >>= 7
+            out.append(field)
+    return bytes(out)
+
+
+def controller_log(version):
+    def finish_migrations(*epochs, outcome=1):
+        return [("", 5, shard, epoch, event) for epoch in epochs for shard in range(6) for event in (outcome, 3)]
+
+    def join(gid):
+        report = [("", 11, gid, 0, 1, f"g{gid}:1", f"id{gid}")] if version >= 2 else []
+        return [(f"join{gid}", 2, 1, gid, 1, f"g{gid}:1"), *report]
+
+    hold = "h" * 16
+    log = [("", 17, ACTIVATE_3)] if version >= 3 else []
+    log += [("", 1, 6, "cluster"), *join(1), *join(2), *join(3), *finish_migrations(2, 3)]
+    log += [("leave", 3, 1, 2), ("leave", 3, 1, 2), ("unknown", 3, 1, 9), *finish_migrations(3, 4)]
+    log += [("", 6, 1, 5, 2, "g1:1", "g1:2"), ("", 4, 5, 3), *finish_migrations(2, outcome=2)]
+    log += [("hold", 7, hold, "backup", 500), ("", 4, 5, 3), ("", 8, hold, 900), ("", 9, hold), *finish_migrations(3)]
+    log += [("", 7, hold, "backup", 250), *join(4), ("", 10), ("", 10), *finish_migrations(2, 3, 4, 5)]
+    if version >= 2:
+        log += [("", 14, 4, 0), ("", 16, 1, 3, 3000), *finish_migrations(2, 3, 4, 5, 6), ("", 15, 1, 4)]
+        log += [("", 14, 4, 4), ("", 13, 4, 0), ("", 13, 4, 1), ("", 12, 3), ("", 3, 1, 3)]
+    if version >= 3:
+        shard_map = encode(1, 500, "cluster", 1, 1, 0, 1, "g1:1", 0, 6, *[1, 9, 0] * 6, 0)
+        state = encode(1, len(log) + 1, len(shard_map), shard_map, 0, 0)
+        log += [("", 18, len(state), state), *join(5), ("", 18, len(state), state)]
+    return log
+
+
+def group_log(version):
+    draw = random.Random(1)
+    log = [(21, ACTIVATE_3)] if version >= 3 else []
+    origin = struct.pack("<I", 7)
+
+    def now():
+        return START + STEP * len(log)
+
+    def key():
+        return "{t}" + draw.choice("abcd")
+
+    def value():
+        return draw.choice(["1", "25", "x"])
+
+    def token():
+        return f"{len(log) // 25:016}"
+
+    def session():
+        return encode(token(), START + (len(log) // 25 + 2) * 25 * STEP, len(log), max(0, len(log) - 3))
+
+    def condition():
+        return encode(*draw.choice([(0,), (0,), (1,), (2,), (3, value()), (4, value(), 0), (5, len(log))]))
+
+    def ttl():
+        return encode(*draw.choice([(0,), (1,), (2, 450), (3, now() + 900)]))
+
+    def write():
+        prefix = (20,) if version >= 2 else ()
+        for operation in [(1, value()), (2, value()), (4, 1, value(), 1, "7"), (4, 0, 1, "8"), (3,), (1, value())]:
+            log.append((*prefix, 1, key(), 1, session(), *operation))
+        log.extend([log[-5], (1, key(), 0, 1, value()), (1, "", 0, 3), (9,)])
+        if version < 2:
+            return
+        steps = [
+            (0,), (1, value(), condition(), ttl()), (2, condition()), (3, value()), (4, 1, value()),
+            (5, struct.pack("<q", -3)), (6, ttl(), draw.choice([0, 1, 2, 4, 8])), (7, key()), (8, key()), (9, key()),
+            (10, key()), (11, "0.5"), (12, "", 5), (13, 1), (14, condition(), 1), (15, "{t}a", "{t}c", 5),
+        ]
+        for step in steps:
+            guards = (1, key(), condition()) if draw.random() < 0.2 else (0,)
+            first = "{t}" if step[0] in (12, 13, 15) else key()
+            last = (key(), 1, value(), 0, ttl())
+            log.append((20, 17, 1, origin, session(), draw.randrange(2), *guards, 2, first, *step, *last))
+        log.append((20, 10, key(), origin, 1, session(), 1, value()))
+
+    def activation(source_time):
+        return encode(0, bytes(16), 0, bytes(16), source_time, 1, 1, MEMBER)
+
+    phases = [
+        [(2, 0, 1, 1)],
+        [(3, 0, 2, 8), (1, "frozen", 0, 1, "x"), (4, 0, 2)],
+        [(3, 0, 3, 8), (5, 0, 3), (8, 0, 4), (7, 0, 10, activation(0))],
+    ]
+    if version >= 2:
+        phases += [
+            [(12, 0, 11, 8)],
+            [(14, 0, 11), (3, 0, 12, 8), (15, 0, 13), (18, 0, "{t}a")],
+            [(3, 0, 14, 8), (5, 0, 14), (16, 0, 20), (19, 0, 20, activation(START + 16_000), 5000)],
+        ]
+    for phase in phases:
+        log.extend(phase)
+        write()
+    if version >= 2:
+        log.append((11, 0, token()))
+    return log + [(9,)] * 20
+
+
+if __name__ == "__main__":
+    entries = {"controller": controller_log, "group": group_log}[sys.argv[1]](int(sys.argv[2]))
+    for position, entry in enumerate(entries):
+        print(START + STEP * position, encode(*entry).hex())
