@@ -27,6 +27,7 @@ import redis_failover_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401
+import upgrade_checks  # noqa: F401
 import runner
 
 JOBS = 5

@@ -1,0 +1,184 @@
+"""The scenarios of scripts/test-upgrade: release_upgrade.py rolling|full-stop OLD_BINARY"""
+
+import contextlib
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import PROGRAM, Cluster, Writers, require, wait_for
+from stored_rows import directory_format
+from upgrade_checks import KEYS, controller_maps, upgrade_state, wait_for_one_map
+
+
+def run_old(old, *arguments):
+    done = subprocess.run([old, *arguments], capture_output=True, text=True, timeout=120, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+def node_status(node):
+    return node.cluster.json("group", "status", "--node", node.address)[0]
+
+
+def restart(node, binary, how=signal.SIGTERM):
+    node.kill(how)
+    node.cluster.server = binary
+    node.start()
+
+
+def roll(nodes, binary):
+    """Restarts one node at a time, every second one with kill -9, and waits until it has caught up."""
+    for position, node in enumerate(nodes):
+        commit = node_status(node)["commitIndex"]
+        restart(node, binary, signal.SIGKILL if position % 2 else signal.SIGTERM)
+        wait_for(
+            f"{node.address} to catch up",
+            lambda node=node, commit=commit: (row := node_status(node))["healthy"] and row["lastApplied"] >= commit)
+
+
+@contextlib.contextmanager
+def workload(cluster):
+    """Appends, transactions with TTLs, and migrations. Any client error or lost write fails the run."""
+    stop = threading.Event()
+
+    def repeat(step):
+        for count in range(100_000):
+            if stop.wait(0.02):
+                return count
+            step(count)
+        return require(False, "the workload was never stopped")
+
+    def transact(number):
+        steps = f"add {{t}}count 1\nput-for 1h {{t}}long{number} x\nput-for 1s {{t}}short{number} x\n"
+        cluster.run("kv", "txn", "--timeout", "50", stdin=steps.encode())
+
+    def migrate(number):
+        shard = number % cluster.shards
+        cluster.run("controller", "move", str(shard), str(201 - cluster.query()["shards"][shard]), "--timeout", "50")
+        cluster.wait_settled()
+
+    with Writers(cluster, count=8, rest=0.01) as writers, ThreadPoolExecutor() as pool:
+        tasks = [pool.submit(repeat, step) for step in (transact, migrate)]
+        try:
+            yield
+        finally:
+            stop.set()
+    transactions, migrations = (task.result() for task in tasks)
+    writers.verify()
+    expected = {"{t}count": str(transactions), **{f"{{t}}long{number}": "x" for number in range(transactions)}}
+    wait_for("exactly the keys with a long TTL", lambda: expected == {
+        key: value for key, value in cluster.contents().items() if key.startswith("{t}")})
+    require(0 < float(cluster.run("kv", "ttl", "{t}long0")) <= 3600, "a TTL was lost")
+    for gid in (100, 101):
+        cluster.wait_replicas_agree(gid)
+    wait_for_one_map(cluster, 0)
+    print(f"{writers.total()} appends, {transactions} transactions, {migrations} migrations: none lost, hashes equal")
+
+
+def require_refusal(cluster, arguments, text):
+    code, _, error = cluster.cli(*arguments)
+    require(code == 1 and text in error, f"{arguments}: exit {code}: {error}")
+
+
+def old_build_reads_backup(cluster, old, name):
+    path = f"{cluster.path}/{name}"
+    cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", path, timeout=120)
+    return run_old(old, "snapshot", "verify", path)[0] == 0
+
+
+def rolling(old):
+    with Cluster("mixed", server=old, retain=100).up() as cluster:
+        nodes = sorted(cluster.nodes, key=lambda node: node.number)
+        last = nodes[-1]
+        with workload(cluster):
+            print("roll forward")
+            roll(nodes[:-1], PROGRAM)
+            require_refusal(cluster, ["upgrade", "finalize"], last.address)
+            roll([last], PROGRAM)
+            require(upgrade_state(cluster) == "ready", "finalization is not pending")
+            require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")
+            print("roll back")
+            roll(cluster.nodes, old)
+            print("roll forward")
+            roll(cluster.nodes[::-1], PROGRAM)
+            print("finalize")
+            cluster.run("upgrade", "finalize", "--timeout", "50")
+            roll(nodes[:3], PROGRAM)
+        require(not old_build_reads_backup(cluster, old, "after"), "the old build accepts a finalized backup")
+        require(not any("alarm" in line for line in cluster.warnings()), "a healthy upgrade raised an alarm")
+        last.kill()
+        code, output = run_old(old, *last.arguments())
+        require(code == 1 and "format" in output, f"the old build opened a finalized directory: {output}")
+        shutil.rmtree(last.directory)
+        restart(last, old)
+        wait_for("the old node", lambda: node_status(last)["conditionReason"] == "awaitsMembership")
+        cluster.leader(last.gid)
+        replace = ["group", "member", "replace", str(last.number), "--gid", str(last.gid)]
+        require_refusal(cluster, replace, "upgrade it")
+        restart(last, PROGRAM)
+        wait_for("the replacement", lambda: cluster.run(*replace))
+        require(directory_format(last) == directory_format(nodes[0]), "the new member has an old directory format")
+        print("the old build can neither open a directory nor join")
+
+
+def mixed_bootstrap(old):
+    with Cluster("mixed", groups=(100,)) as cluster:
+        restart(cluster.nodes[2], old)
+        cluster.server = PROGRAM
+        cluster.up()
+        require(upgrade_state(cluster) == "blocked", "a cluster with an old initial member started finalizing")
+        print("a new cluster with an old initial member starts at the old version")
+
+
+def change_map(cluster, old, *arguments):
+    code, output = run_old(old, "controller", *arguments, "--endpoints", cluster.endpoints, "--timeout", "50")
+    require(code == 0, output)
+    cluster.wait_settled()
+
+
+def full_stop(old):
+    """One controller misses all changes of the map and replays them under the new build."""
+    with Cluster("mixed", groups=(1, 2, 3), shards=16, server=old) as cluster:
+        cluster.start()
+        wait_for("the first map", lambda: controller_maps(cluster))
+        cluster.nodes[2].kill()
+        for gid in (1, 2, 3):
+            change_map(cluster, old, "join", f"{gid}={','.join(cluster.addresses[gid])}")
+        cluster.put_many(list(KEYS.items()))
+        change_map(cluster, old, "leave", "2")
+        before = cluster.query()
+        for node in cluster.nodes:
+            node.kill(signal.SIGTERM)
+        for node in cluster.nodes:
+            if node.gid != 2:
+                restart(node, PROGRAM)
+        wait_for("the repair", lambda: any("repaired the controller" in line for line in cluster.warnings()))
+        wait_for_one_map(cluster, before["config"])
+        require(cluster.query()["shards"] == before["shards"], "the shard map changed")
+        cluster.run("upgrade", "finalize", "--timeout", "50")
+        change_map(cluster, PROGRAM, "leave", "3")
+        require(cluster.contents() == KEYS, "keys were lost")
+        cluster.wait_replicas_agree(1)
+        print("full stop: the controllers agree and no key is lost")
+
+
+def mixed_group(old):
+    with Cluster("mixed", groups=(100,), controllers=1, server=old).up() as cluster:
+        with Writers(cluster, count=4, rest=0.01) as writers:
+            for node in [*cluster.group(100), *cluster.group(0)]:
+                restart(node, PROGRAM)
+                if node.gid and node.number < 2:
+                    wait_for("the alarm", lambda node=node: "cada8d8" in node_status(node)["condition"])
+                    require_refusal(cluster, ["upgrade", "finalize"], "cada8d8")
+                goal = writers.total() + 200
+                wait_for("more writes", lambda goal=goal: writers.total() > goal)
+        writers.verify()
+        cluster.wait_replicas_agree(100)
+        print(f"mixed group: {writers.total()} appends, none lost, hashes equal")
+
+
+if __name__ == "__main__":
+    for scenario in {"rolling": [rolling, mixed_bootstrap], "full-stop": [full_stop, mixed_group]}[sys.argv[1]]:
+        scenario(sys.argv[2])
