@@ -113,6 +113,9 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         /// Runs what is done for clients (`submit`), a batch in each job, one job after the other. An event loop that has their
         /// connections is woken once for all of them, and takes in what else has come before it goes to the driver. Jobs never wait.
         public var clientLoop: @Sendable (_ job: @escaping @Sendable () -> Void) -> Void = { $0() }
+        /// Set by the deprecated initializer, which gives the host a loop of its own.
+        var ownsLoop: Bool = false
+        var ownLoopSpareFamilies: Int = 16
 
         public init(staging: StagingArea) { self.staging = staging }
     }
@@ -343,6 +346,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
             tidings.close()
             loop.release(layout.gid)
         }
+        if configuration.ownsLoop { loop.stop() }
     }
 
     /// Answers whoever waits, and from now on whoever comes: nothing will be decided here any more.

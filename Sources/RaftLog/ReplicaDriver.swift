@@ -73,6 +73,8 @@ public struct ReplicaDriver: Sendable {
     public var clockAhead: Int64 { clock.own.ahead }
     private var serial: UInt64 = 0
     private var pending: [PendingWrite] = []
+    /// The number of write requests that have not completed.
+    public var pendingWrites: Int { pending.count }
     /// A completed write counts only up to where a later one cut the log: the late completion of an entry that
     /// was replaced must not vouch for its successor (etcd's append ABA race).
     private var cuts: [(serial: UInt64, index: LogIndex)] = []
@@ -473,7 +475,8 @@ public struct ReplicaDriver: Sendable {
         return commands
     }
 
-    private var hasMoreToApply: Bool { nextToApply <= core.commit && !core.isBlocked && !gathersCommands }
+    /// Whether committed entries are waiting for a write request.
+    public var hasMoreToApply: Bool { nextToApply <= core.commit && !core.isBlocked && !gathersCommands }
 
     /// No client waits for what a follower applies, and rows that many entries change are written once for all of them.
     private var gathersCommands: Bool {
