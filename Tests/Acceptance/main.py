@@ -29,6 +29,7 @@ import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401
 import upgrade_checks  # noqa: F401
 import runner
+import sample_checks  # noqa: F401
 
 JOBS = 5
 # About how long each check takes, on the slowest of its engines; --record writes it.

@@ -1,0 +1,56 @@
+"""Programs written against each release's libraries still compile and run.
+
+The samples in Tests/Compatibility/RELEASE stand for users' code. When one breaks, fix the library, not the sample.
+They are compiled outside the package, so they cannot see `package` declarations, and linked with the existing build.
+"""
+
+import shlex
+import subprocess
+import tempfile
+from pathlib import Path
+
+from checks import check
+from harness import ROOT, Cluster, built, require
+
+SAMPLES = Path(ROOT, "Tests/Compatibility")
+RELEASES = sorted(path.name for path in SAMPLES.iterdir() if path.is_dir())
+
+
+def run(*command: str | Path) -> None:
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300)
+    require(done.returncode == 0, f"{command[0]}: exit {done.returncode}:\n{done.stdout[-4000:]}")
+
+
+def compile_sample(sample: Path, directory: str) -> Path:
+    build = Path(built("flotilla")).resolve().parent
+    scratch = build.parents[1]
+    module_maps = [
+        *scratch.parent.glob("Sources/**/module.modulemap"),
+        *scratch.glob("checkouts/*/Sources/**/include/module.modulemap"),
+        *(path for path in build.glob("*.build/module.modulemap") if not path.parent.name.endswith("-tool.build")),
+    ]
+    objects = [
+        path for path in shlex.split((build / "flotilla.product/Objects.LinkFileList").read_text())
+        if Path(path).parent.name not in ("flotilla.build", "CProcess.build")]
+    objects += map(str, build.glob("EngineConformance.build/*.swift.o"))
+    program = Path(directory, sample.name)
+    run("swiftc", "-swift-version", "6", "-parse-as-library", "-whole-module-optimization", "-suppress-warnings",
+        "-I", build / "Modules", *(word for path in module_maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
+        *sample.glob("*.swift"), *objects, "-lrocksdb", "-lstdc++", "-Xlinker", "--strip-debug", "-o", program)
+    return program
+
+
+@check(RELEASES, builds=["flotilla"])
+def released_counter_sample_runs(release: str) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        program = compile_sample(SAMPLES / release / "ReplicatedCounter", directory)
+        run(program, "--engine", "lmdb", "--directory", f"{directory}/data", "--increments", "200")
+
+
+# The unit tests are the only product that builds EngineConformance.
+@check(RELEASES, builds=["flotilla", "flotillaPackageTests"])
+def released_library_sample_runs(release: str) -> None:
+    with Cluster("lmdb", replicas=1, controllers=1, shards=4) as cluster:
+        program = compile_sample(SAMPLES / release / "LibraryTour", cluster.path)
+        cluster.start()
+        run(program, cluster.endpoints, cluster.addresses[100][0], cluster.addresses[101][0], f"{cluster.path}/data")
