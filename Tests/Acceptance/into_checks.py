@@ -168,3 +168,16 @@ def a_restore_waits_for_a_cluster_that_is_away(engine):
             "snapshot", "restore", "--from", archive, "--into", "127.0.0.1:1", "--prefix", "p", "--timeout", "4")
         require(code == 69 and "no controller answers at 127.0.0.1:1" in err and "nothing was written" in err,
                 f"exit {code}: {err}")
+
+
+@check(["rocksdb"])
+def migrated_empty_shard_is_not_reported_missing(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=4).up() as cluster:
+        for shard, gid in enumerate(cluster.query()["shards"]):
+            cluster.move(shard, 201 - gid)
+        cluster.wait_settled()
+        cluster.run("kv", "put", "key", "value")
+        archive = os.path.join(cluster.path, "backup")
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
+        code, _, err = cluster.cli(*into(archive, cluster))
+        require(code == 0 and "note: shard" not in err, f"exit {code}: {err}")

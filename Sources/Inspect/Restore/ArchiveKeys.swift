@@ -69,12 +69,16 @@ public final class ArchiveKeys {
                 "\(shard.group.title) had frozen shard \(shard.shard) for a move; what it held then is what is read")
         }
         if archive.manifest.kind == .backup, let map = try store.shardMap() {
-            let held = Set(shards.map(\.shard))
+            var held = Set(shards.map(\.shard))
+            // A shard that migrated while empty has a record but no family.
+            for group in try store.groups(nil) where !group.isController {
+                held.formUnion(try group.reader.records().filter { $0.value.state == .serving }.keys)
+            }
             // One that a group began with and nobody has written into has no family.
             let present = Set(try store.groups(nil).map(\.gid))
             for shard in map.shardIDs where map[shard].gid != .none && !held.contains(shard) {
                 if map[shard].isBlank, present.contains(map[shard].gid) { continue }
-                notes.append("shard \(shard) is group \(map[shard].gid)'s, and no group in \(path) holds it")
+                notes.append("shard \(shard) of group \(map[shard].gid) is missing from \(path)")
             }
         }
     }
