@@ -204,7 +204,7 @@ extension Simulation {
     ) throws {
         let position = header.applied.position
         let isFull = nodes[node].fullUntil > now
-        if isFull { note(node, "no room for a snapshot") }
+        if isFull { note(node, "no disk space for a snapshot") }
         if let shell = nodes[node].shell, !isFull {
             let install = try shell.load(header, contents)
             note(node, "loaded snapshot at \(position)")

@@ -188,7 +188,7 @@ def a_reader_that_goes_away_ends_a_command_quietly(engine):
         require((code == 0) == (not err), f"batch: exit {code}: {err}")
         # More would come: what wasn't carried out is no success.
         code, err = unread_batch(cluster, b"get key00002\n")
-        require(code == 1 and "nobody reads the results" in err and "2 lines" in err, f"batch: exit {code}: {err}")
+        require(code == 1 and "standard output was closed" in err and "2 lines" in err, f"batch: exit {code}: {err}")
         directory = stopped_node(cluster)
         for words in (("snapshot", "scan", directory), ("snapshot", "dump", directory)):
             line, code, err = first_line(*words)
@@ -203,7 +203,7 @@ def one_processor_is_enough(engine):
         pairs = [(f"key{number:05}", "v" * 300) for number in range(3000)]
         cluster.put_many(pairs)
         code, err = unread_batch(cluster, b"".join(b"get %s\n" % key.encode() for key, _ in pairs))
-        require(code == 1 and "nobody reads the results" in err, f"batch: exit {code}: {err}")
+        require(code == 1 and "standard output was closed" in err, f"batch: exit {code}: {err}")
         shards = cluster.query()["shards"]
         cluster.move(0, 101 if shards[0] == 100 else 100)
         cluster.wait_settled()
@@ -561,7 +561,7 @@ def a_batch_answers_every_line(engine):
         # One without an end is a mistake, and not the memory's.
         code, out, err = cluster.cli("kv", "batch", stdin=b"get a\n" + b"x" * (20 << 20) + b"\nget a\n", timeout=120)
         found = out.split(b"\n")
-        require(code == 64 and found[0] == b"2" and found[1].startswith(b"error: the line is longer") and found[2] == b"2",
+        require(code == 64 and found[0] == b"2" and found[1].startswith(b"error: the line exceeds") and found[2] == b"2",
                 f"a long line: exit {code}: {out[:200]} {err}")
         code, out, err = cluster.cli("kv", "batch", stdin=b"")
         require((code, out, err) == (0, b"", ""), f"no lines: exit {code}: {out} {err}")
@@ -620,8 +620,8 @@ def a_transaction_is_one_step_and_happens_once(engine):
         answer = json.loads(out)
         require(code == 0 and answer == {"succeeded": True, "results": [{"number": 6}, {"length": 2}]}, f"{code} {out} {err}")
         # None of it, if a condition doesn't hold or a step can't be taken.
-        for text, why in (("if {a}state closed\nput {a}state gone\n", "a condition doesn't hold"),
-                          ("put {a}state gone\nadd {a}orders 1\n", "line 2: the value is no whole number")):
+        for text, why in (("if {a}state closed\nput {a}state gone\n", "a precondition failed"),
+                          ("put {a}state gone\nadd {a}orders 1\n", "line 2: the value is not a 64-bit integer")):
             code, out, err = txn(text)
             require(code == 2 and not out and why in err and "nothing was done" in err, f"{text!r}: {code} {out} {err}")
         require(cluster.get("{a}state") == "open", "half of a transaction was done")
@@ -637,7 +637,7 @@ def a_transaction_is_one_step_and_happens_once(engine):
         require(cluster.cli("kv", "cas", "--if-version", version, "{a}state", "open")[0] == 0, "the present version isn't taken")
         require(cluster.cli("kv", "cas", "--if-version", version, "{a}state", "shut")[0] == 2, "an old version is taken")
         code, out, err = txn(f"if-version {{a}}state {version}\nget {{a}}state\n")
-        require(code == 2 and "a condition doesn't hold" in err, f"{code} {out} {err}")
+        require(code == 2 and "a precondition failed" in err, f"{code} {out} {err}")
         code, out, err = txn("list {b}\ndelete-all {b}\n")
         require(code in (1, 64) and "may not have shown" in err, f"what isn't shown is deleted: {code} {out} {err}")
         code, out, err = txn("put {b}1 x\nput {b}2 y\nadd {b}3 0.5\nadd {b}3 .25\nlist {b}\n")

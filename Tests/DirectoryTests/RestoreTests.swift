@@ -173,7 +173,7 @@ import Testing
             #expect(refusal("frozen").contains("shard \(shard) is frozen in group 101"))
             try cluster.controller.run(ControllerCommand.move(shard: shard, to: 100).encoded(requestID: [9]))
             try cluster.backup(to: "\(root)/moving")
-            #expect(refusal("moving").contains("shard \(shard) was on the move"))
+            #expect(refusal("moving").contains("shard \(shard) was migrating"))
         }
     }
 
@@ -189,7 +189,7 @@ import Testing
             for gid in SmallCluster.gids { try cluster.groups[gid]?.save(to: writer) }
             try writer.seal()
             let error = #expect(throws: EngineError.self) { try restore("\(root)/backup", to: "\(root)/new") }
-            #expect(error?.description.contains("groups of different clusters don't make one") == true)
+            #expect(error?.description.contains("cannot mix different clusters") == true)
         }
     }
 

@@ -123,7 +123,7 @@ function stateOf(group) {
   if (ill > 0) return { severity: "warning", text: `${plural(ill, "node")} down` };
   if (group.nodes.some((node) => node.condition)) return { severity: "warning", text: "condition" };
   if (group.leaving) return { severity: "warning", text: "leaving" };
-  return { severity: "ok", text: "well" };
+  return { severity: "ok", text: "healthy" };
 }
 
 function described(group) {

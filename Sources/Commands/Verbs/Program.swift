@@ -97,9 +97,14 @@ package struct Flotilla: AsyncParsableCommand {
         commandName: "flotilla",
         abstract: "A distributed, sharded, linearizable key-value store.",
         discussion: """
-            Exit codes: 0 ok, 1 failed, 2 not found, compare failed or data damaged, 64 usage, 69 unavailable, \
-            75 outcome unknown.
-            FLOTILLA_ENDPOINTS holds the controllers' addresses (HOST:PORT,HOST:PORT,…).
+            Example:
+              flotilla local &
+              flotilla kv put hello world
+              flotilla kv get hello
+
+            Exit codes: 0 ok, 1 failed, 2 not found, compare failed or data damaged, 64 usage, 69 unavailable, 75 \
+            outcome unknown.
+            FLOTILLA_ENDPOINTS sets the controller addresses (HOST:PORT,HOST:PORT,…).
             """,
         version: versionText,
         subcommands: [

@@ -33,7 +33,7 @@ public struct Archive: Sendable {
         }
         let seal = ArchiveSeal(of: bytes)
         guard try readFile("\(path)/\(Self.sealName)", limit: 4096) == seal.bytes else {
-            throw .corruption(place: "\(place) is not what \(Self.sealName) was put on")
+            throw .corruption(place: "\(place) does not match the checksum in \(Self.sealName)")
         }
         struct Format: Decodable { var format: Int }
         guard let format = try? JSONDecoder().decode(Format.self, from: Data(bytes)) else {
@@ -65,7 +65,7 @@ public struct Archive: Sendable {
         for group in manifest.groups {
             guard group.header.name == Self.headerName,
                 group.families.allSatisfy({ UInt($0.path) != nil && $0.manifest.format == ChunkFormat.portable })
-            else { throw .corruption(place: "\(place): \(group.title) names what no archive holds") }
+            else { throw .corruption(place: "\(place): \(group.title) has an invalid entry") }
         }
     }
 
@@ -85,7 +85,7 @@ public struct Archive: Sendable {
             throw .corruption(place: "\(place): \(error.place)")
         }
         guard header.families == group.families.map(\.name) else {
-            throw .corruption(place: "\(place) names other families than the manifest")
+            throw .corruption(place: "\(place) and the manifest list different families")
         }
         return header
     }

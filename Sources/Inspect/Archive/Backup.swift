@@ -42,7 +42,7 @@ public struct Backup: Sendable {
             throw .mismatch("\(archive.path) holds \(controllers.count) controllers; a backup holds one")
         }
         guard let map = try ControllerMachine.map(in: controller.header) else {
-            throw .mismatch("the controller in \(archive.path) has no shard map: its cluster never began")
+            throw .mismatch("the controller in \(archive.path) has no shard map: the cluster was never initialized")
         }
         self.archive = archive
         self.controller = controller
@@ -74,8 +74,10 @@ public struct Backup: Sendable {
         let clusterId = Incarnation(bytes: map.clusterID)?.description
         guard clusterId == archive.manifest.clusterId else {
             throw .mismatch(
-                "\(archive.path) is of cluster \(archive.manifest.clusterId), and its controller of "
-                    + "\(clusterId ?? "none"); groups of different clusters don't make one")
+                """
+                \(archive.path) belongs to cluster \(archive.manifest.clusterId), but its controller to \
+                \(clusterId ?? "none"); a backup cannot mix different clusters
+                """)
         }
         if let number = archive.manifest.configNumber, number != map.number {
             throw .mismatch(
@@ -84,7 +86,10 @@ public struct Backup: Sendable {
         }
         if let shard = map.shards.firstIndex(where: { $0.move != nil }) {
             throw .mismatch(
-                "shard \(shard) was on the move when \(archive.path) was taken; make the backup again when nothing moves"
+                """
+                shard \(shard) was migrating when \(archive.path) was taken; repeat the backup when no migration \
+                is running
+                """
             )
         }
     }
@@ -93,28 +98,36 @@ public struct Backup: Sendable {
         // It would be restored as a group whose shards begin with nothing.
         guard part.header.applied.position.index > 0 else {
             throw .mismatch(
-                "\(part.group.title) in \(archive.path) has applied nothing yet: its node had just been added; make the "
-                    + "backup of another one")
+                """
+                \(part.group.title) in \(archive.path) has applied nothing yet: its node had just been added; \
+                back up another replica
+                """)
         }
         let reader = try reader(part)
         if let count = try reader.shardCount(), count != map.shards.count {
             throw .mismatch(
-                "\(part.group.title) in \(archive.path) knows \(count) shards, and the controller "
-                    + "\(map.shards.count): they are of different clusters")
+                """
+                \(part.group.title) in \(archive.path) has \(count) shards, but the controller has \
+                \(map.shards.count): they belong to different clusters
+                """)
         }
         for (shard, record) in try reader.records().sorted(by: { $0.key < $1.key }) {
             switch record.state {
             case .gone: break
             case .frozen:
                 throw .mismatch(
-                    "shard \(shard) is frozen in \(part.group.title) of \(archive.path): it was on the move; "
-                        + "make the backup again when nothing moves")
+                    """
+                    shard \(shard) is frozen in \(part.group.title) of \(archive.path): it was migrating; repeat \
+                    the backup when no migration is running
+                    """)
             case .serving:
                 let owner = map.row(shard)?.gid ?? .none
                 guard owner == part.group.gid else {
                     throw .mismatch(
-                        "\(part.group.title) in \(archive.path) serves shard \(shard), and the shard map gives it to "
-                            + "group \(owner): they are not of one moment; make the backup again")
+                        """
+                        \(part.group.title) in \(archive.path) serves shard \(shard), but the shard map gives it \
+                        to group \(owner): they were saved at different times; make the backup again
+                        """)
                 }
             }
         }
@@ -131,8 +144,10 @@ public struct Backup: Sendable {
             guard row.gid != .none, row.epoch > 1 else { continue }
             guard served[row.gid]?.contains(shard) == true else {
                 throw .mismatch(
-                    "the shard map in \(archive.path) gives shard \(shard) to group \(row.gid), which doesn't serve "
-                        + "it: they are not of one moment; make the backup again")
+                    """
+                    the shard map in \(archive.path) gives shard \(shard) to group \(row.gid), which doesn't \
+                    serve it: they were saved at different times; make the backup again
+                    """)
             }
         }
     }

@@ -66,7 +66,7 @@ public final class ArchiveKeys {
         shards = try store.userShards()
         for shard in shards where shard.isFrozen {
             notes.append(
-                "\(shard.group.title) had frozen shard \(shard.shard) for a move; what it held then is what is read")
+                "\(shard.group.title) had frozen shard \(shard.shard) for a migration; reading the frozen copy")
         }
         if archive.manifest.kind == .backup, let map = try store.shardMap() {
             var held = Set(shards.map(\.shard))

@@ -132,7 +132,10 @@ public struct RestorePlan: Sendable {
             let count = record.membership.voters.count
             guard count % 2 == 0 else { return nil }
             let owner = gid == 0 ? "the controller" : "group \(gid)"
-            return "\(owner) has \(count) nodes, which bear the loss of as many as \(count - 1) do: \((count - 1) / 2)"
+            return """
+                \(owner) has \(count) nodes, which tolerate no more failures than \(count - 1) nodes: \
+                \((count - 1) / 2)
+                """
         }
     }
 

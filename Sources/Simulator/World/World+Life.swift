@@ -86,7 +86,7 @@ extension World {
             }
         case .write(let record, let founds):
             if record != groups[nodes[node].group].record {
-                try violate("\(nodes[node].name) takes a record that isn't that of its group's founders")
+                try violate("\(nodes[node].name) takes a record that differs from its group's bootstrap record")
             }
             let layout = try FamilyTable(engine: nodes[node].engine).layout(of: record.gid)
             var batch = WriteBatch()

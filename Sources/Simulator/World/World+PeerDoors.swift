@@ -53,7 +53,8 @@ extension World {
             try then(&self, .success(.done))
         case .stage(let order, let life):
             guard life == nodes[node].incarnation else {
-                return try then(&self, .failure(PeerFailure(KvError(.failedPrecondition, "this is another life"))))
+                return try then(
+                    &self, .failure(PeerFailure(KvError(.failedPrecondition, "the node has a different incarnation"))))
             }
             stage(order, on: node, then: then)
         case .openExport(let shard, let party, let isWhole):
@@ -88,7 +89,7 @@ extension World {
             return KvError(.failedPrecondition, "this node is of another cluster or group than was meant")
         }
         guard party.identity.isEmpty || party.identity == group.identity else {
-            return KvError(.failedPrecondition, "the group was founded anew since the asker's map was made")
+            return KvError(.failedPrecondition, "the group was re-bootstrapped after the caller's map was made")
         }
         return nil
     }

@@ -187,7 +187,7 @@ extension World {
         guard parcel.identity == groups[nodes[parcel.to].group].identity else { return }
         let position = parcel.header.applied.position
         let isFull = nodes[parcel.to].fullUntil > now
-        if isFull { note(parcel.to, "no room for a snapshot") }
+        if isFull { note(parcel.to, "no disk space for a snapshot") }
         let version: ClusterVersion = try ClusterVersion(of: parcel.header)
         let isAccepted: Bool = nodes[parcel.to].shell != nil && !isFull && prepare(version, on: parcel.to)
         if let shell = nodes[parcel.to].shell, isAccepted {

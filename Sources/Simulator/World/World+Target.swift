@@ -219,7 +219,7 @@ extension World {
         for call: StageCall, dropping family: FamilyID?, _ incoming: Incoming, on node: Int
     ) throws -> Bool {
         guard nodes[node].fullUntil > now, let shell = nodes[node].shell else { return false }
-        note(node, "no room for \(call.order.shard)")
+        note(node, "no disk space for \(call.order.shard)")
         if let family { try shell.engine.dropFamily(family) }
         let failure = PeerFailure(KvError(.busy, "no space left on the disk"))
         try end(call, on: node, .failure(failure), incoming.then)

@@ -8,7 +8,7 @@ internal import Sharding
 
 struct ControllerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "controller", abstract: "The shard map: serve it, change it, look at it.",
+        commandName: "controller", abstract: "Run controller nodes; view and change the shard map.",
         subcommands: [
             Serve.self, Join.self, Leave.self, Move.self, Pin.self, Unpin.self, Weight.self, Drain.self, GiveUp.self,
             Rebalance.self, Moves.self, Query.self, History.self, Plan.self, Status.self,
@@ -16,9 +16,13 @@ struct ControllerVerb: AsyncParsableCommand {
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "serve", abstract: "Run one node of the controller.")
+            commandName: "serve", abstract: "Run a controller node.",
+            discussion: """
+                Example:
+                  flotilla controller serve --id 0 --cluster localhost:50051 --db data/c0
+                """)
         @OptionGroup var serve: ServeArguments
-        @Option(help: "Shards of a new cluster, 1 to 1024; fixed from then on.") var shards = 64
+        @Option(help: "Number of shards in a new cluster, 1 to 1024. Cannot be changed later.") var shards = 64
 
         func validate() throws { try require("--shards", shards, in: ArgumentLimits.shards) }
 
@@ -39,10 +43,16 @@ struct ControllerVerb: AsyncParsableCommand {
 
     struct Join: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "join", abstract: "Add groups: GID=HOST:PORT,… for each.")
+            commandName: "join", abstract: "Add groups and rebalance shards.",
+            discussion: """
+                Start the group's nodes first.
+
+                Example:
+                  flotilla controller join 102=localhost:6001,localhost:6002,localhost:6003
+                """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var groups: [String]
-        @Flag(help: "Don't ask the nodes who they are: for groups that are started later.") var force = false
+        @Flag(help: "Skip the check that the nodes are running, for groups that start later.") var force = false
 
         func validate() throws { _ = try joining() }
 
@@ -75,32 +85,38 @@ struct ControllerVerb: AsyncParsableCommand {
 
     struct Move: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "move", abstract: "Move one shard to a group, or end its move.",
+            commandName: "move", abstract: "Migrate a shard to a group, or abort its migration.",
             discussion: """
-                With --abort the shard stays where it is: its source serves it further as soon as the move has ended, which \
-                takes no more than one of the two groups until the shard is frozen, and the target from then on. If the target \
-                is lost for good by then, --force-abort has the source serve again without it. That is refused while a \
-                node of the target answers.
+                The source serves the shard during the copy. Requests wait during a short final freeze.
+
+                --abort leaves the shard at its source. Once the shard is frozen, aborting needs a quorum of the \
+                target. If the target is permanently lost, use --force-abort, which is refused while any target \
+                node responds.
+
+                Example:
+                  flotilla controller move 5 101
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var shard: ShardID
-        @Argument(help: "Where to; not with --abort and --force-abort.") var gid: GroupID?
-        @Flag(help: "End the shard's move before its target has taken it over.") var abort = false
-        @Flag(help: "End the shard's move although its target is lost for good.") var forceAbort = false
-        @Flag(help: "Say that what only the target has is lost: all of the shard, if the source has removed its copy.")
+        @Argument(help: "The target group. Omit with --abort or --force-abort.") var gid: GroupID?
+        @Flag(help: "Abort the migration if the target has not activated the shard.") var abort = false
+        @Flag(help: "Abort a migration whose target is permanently lost.") var forceAbort = false
+        @Flag(help: "Accept losing data that only the target has: the whole shard, if the source has deleted its copy.")
         var acceptLoss = false
 
         func validate() throws {
             if abort && forceAbort { throw ValidationError("Give --abort or --force-abort, not both.") }
             if forceAbort && !acceptLoss {
                 throw ValidationError(
-                    "If the target has taken shard \(shard) over, what it has acknowledged since would be lost, and all "
-                        + "of the shard if the source has removed its copy; say so with --accept-loss, or end the move with --abort."
+                    """
+                    If the target has activated shard \(shard), its writes since then would be lost, or the whole \
+                    shard if the source has deleted its copy; confirm with --accept-loss, or use --abort.
+                    """
                 )
             }
             if acceptLoss && !forceAbort { throw ValidationError("--accept-loss goes with --force-abort.") }
             if gid != nil && (abort || forceAbort) {
-                throw ValidationError("A move that is aborted names no group; leave the GID out.")
+                throw ValidationError("An abort takes no target group; leave the GID out.")
             }
             if gid == nil && !abort && !forceAbort {
                 throw ValidationError("Missing expected argument '<gid>': the group that shard \(shard) moves to.")
@@ -130,8 +146,10 @@ struct ControllerVerb: AsyncParsableCommand {
                 return switch move.phase {
                 case .aborting: "shard \(shard): the move to group \(move.to) is being aborted"
                 case .rejected:
-                    "shard \(shard): the move to group \(move.to) ends once group \(move.from) answers; if that is lost, say "
-                        + "`controller give-up \(move.from)`"
+                    """
+                    shard \(shard): the move to group \(move.to) ends once group \(move.from) responds; if that \
+                    group is lost, run `controller give-up \(move.from)`
+                    """
                 case .moving, .collecting:
                     "shard \(shard): that move has ended, and another one has begun, to group \(move.to)"
                 }
@@ -142,22 +160,23 @@ struct ControllerVerb: AsyncParsableCommand {
     struct GiveUp: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "give-up",
-            abstract: "Let a group that has lost all its disks begin again with empty shards.",
+            abstract: "Declare a group's data lost and reset its shards to empty.",
             discussion: """
-                A group whose nodes were all started with new directories serves nothing, because what was acknowledged \
-                before is gone. Restore the cluster from a backup (`snapshot restore`) to have the data again. This gives \
-                it up: every key of the group's shards is lost for good. What is on the move from the group ends where its \
-                newest copy is: at the target, if it has activated it, and else here, with nothing in it. What is \
-                on its way to the group stays with its source, as by `move --force-abort`. A group that won't be \
-                founded anew can `leave` afterwards.
+                A group that was re-bootstrapped on empty directories refuses to serve. Either restore a backup \
+                (`snapshot restore`) or use this command, which permanently discards every key in the group's \
+                shards.
+
+                An outgoing shard survives if its target has activated it. An incoming shard returns to its \
+                source, as with `move --force-abort`. If the group will not be rebuilt, run `leave` afterwards.
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var gid: GroupID
-        @Flag(help: "Say that every key of the group's shards is lost.") var loseData = false
+        @Flag(help: "Confirm the loss of every key in the group's shards.") var loseData = false
 
         func validate() throws {
             if !loseData {
-                throw ValidationError("Every key of the shards of group \(gid) would be lost; say so with --lose-data.")
+                throw ValidationError(
+                    "Every key of the shards of group \(gid) would be lost; confirm with --lose-data.")
             }
         }
 

@@ -91,7 +91,7 @@ package enum BatchOperation: Equatable, Sendable {
             self = .compareAndSet(words[1], expected: Array(values[0]), value: Array(values[1]))
         default:
             let shown = String(decoding: TerminalText.escape(Array(line.prefix(Self.shownMax))), as: UTF8.self)
-            throw Mistake(sentence: "\"\(shown)\" is no operation; \(Self.forms)")
+            throw Mistake(sentence: "\"\(shown)\" is not a valid operation; \(Self.forms)")
         }
     }
 }

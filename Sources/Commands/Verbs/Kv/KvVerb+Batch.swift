@@ -7,7 +7,7 @@ extension KvVerb {
     struct Batch: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "batch",
-            abstract: "Carry out the operations on standard input, one a line; one result a line, in order.",
+            abstract: "Execute operations from standard input and print one result per line.",
             discussion: """
                 Lines: get KEY | put KEY VALUE | append KEY VALUE | delete KEY | cas KEY EXPECTED VALUE. The value of \
                 put, append and cas is the rest of the line; the line's end, LF or CR LF, is no part of it. Every line \
@@ -16,7 +16,7 @@ extension KvVerb {
                 line feeds stay on one line.
                 """)
         @OptionGroup var cluster: ClusterOptions
-        @Flag(help: "One after another.") var inOrder = false
+        @Flag(help: "Execute the operations sequentially.") var inOrder = false
 
         private static let runningMax = 256
 
@@ -43,18 +43,20 @@ extension KvVerb {
             }
             let (inputEnd, lines) = feed.ended
             if let failure {
-                note("flotilla: \(lines) lines were carried out; what else is on standard input was not read")
+                note("flotilla: \(lines) lines were executed; the remaining input was not read")
                 throw failure
             }
             switch inputEnd {
             case .end: break
             case .failed(let failure):
-                note("flotilla: \(failure); before that \(lines) lines were carried out")
+                note("flotilla: \(failure); before that \(lines) lines were executed")
                 throw Exit.failed
             case nil:
                 note(
-                    "flotilla: nobody reads the results any more; \(lines) lines were carried out, and what else is on "
-                        + "standard input was not read")
+                    """
+                    flotilla: standard output was closed; \(lines) lines were executed, and the remaining input \
+                    was not read
+                    """)
                 throw Exit.failed
             }
             if worst != .success { throw worst }
@@ -104,7 +106,7 @@ extension KvVerb {
         private static func carryOut(_ line: LineSplitter.Line, _ client: FlotillaClient) async -> BatchResult {
             guard case .whole(let bytes) = line else {
                 return BatchResult(
-                    outcome: .error("the line is longer than any key and value may be"), exitCode: Exit.usage.rawValue)
+                    outcome: .error("the line exceeds the maximum key and value size"), exitCode: Exit.usage.rawValue)
             }
             if bytes.isEmpty { return BatchResult(outcome: .blank, exitCode: 0) }
             let operation: BatchOperation

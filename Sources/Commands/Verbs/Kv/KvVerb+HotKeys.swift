@@ -6,14 +6,13 @@ internal import Keyspace
 extension KvVerb {
     struct HotKeys: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "hotkeys", abstract: "List the keys that are asked for most.",
+            commandName: "hotkeys", abstract: "List the most frequently requested keys.",
             discussion: """
-                By samples of the last ten seconds, so the rates are rough, and a key with less than about 25 requests a \
-                second isn't there. Shards alone balance the load between groups: what is hot in itself can only be made \
-                several keys.
+                Rates are estimated from samples of the last 10 seconds. Keys below about 25 requests per second \
+                are not listed. Rebalancing cannot spread one hot key; split it into several keys.
                 """)
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "So many at most, 1 to 1000.") var limit = 20
+        @Option(help: "Maximum number of keys, 1 to 1000.") var limit = 20
 
         func validate() throws { try require("--limit", limit, in: 1...1_000) }
 
@@ -43,7 +42,7 @@ extension KvVerb {
                         return row
                     })
             }
-            guard !found.isEmpty else { return try StandardOutput.writeLine("no key is asked for often") }
+            guard !found.isEmpty else { return try StandardOutput.writeLine("no hot keys") }
             try StandardOutput.write(
                 tableText(
                     ["KEY", "SHARD", "GROUP", "READS/S", "WRITES/S"],

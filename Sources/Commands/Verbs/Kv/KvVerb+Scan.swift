@@ -5,16 +5,18 @@ import CommandSupport
 extension KvVerb {
     struct Scan: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "scan", abstract: "Print pairs in key order over all shards.",
+            commandName: "scan", abstract: "Print keys and values from all shards in key order.",
             discussion: """
-                A line for each pair: the key, a tab, the value, all as they are; on a terminal characters that don't \
-                print stand as \\xNN. Where keys or values hold tabs or line feeds, -w json keeps them apart. With \
-                --prefix and --start or --end, what both allow is printed.
+                Each line has a key, a tab and a value. On a terminal, non-printable bytes appear as \\xNN. Use \
+                -w json if the data contains tabs or newlines. --prefix can be combined with --start and --end.
+
+                Example:
+                  flotilla kv scan --prefix user: --limit 10
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "First key.") var start = ByteArgument()
-        @Option(help: "Before this key; empty means to the end.") var end = ByteArgument()
-        @Option(help: "Only keys that begin so.") var prefix = ByteArgument()
+        @Option(help: "Exclusive upper bound; empty means no bound.") var end = ByteArgument()
+        @Option(help: "Only keys with this prefix.") var prefix = ByteArgument()
         @Option(help: "Maximum number of pairs, at least 0 (default: 1000, and a note if there are more).")
         var limit: Int?
         @Flag(help: "Print keys only.") var keysOnly = false
@@ -40,7 +42,7 @@ extension KvVerb {
             if isCut { pairs.removeLast() }
             try write(pairs)
             if isCut {
-                note("flotilla: there are more keys than these \(Self.limitUsual); --limit N prints up to N")
+                note("flotilla: there are more keys than these \(Self.limitUsual); raise --limit to see them")
             }
         }
 

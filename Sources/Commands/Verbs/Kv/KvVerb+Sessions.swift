@@ -6,21 +6,19 @@ internal import Keyspace
 extension KvVerb {
     struct Sessions: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "sessions", abstract: "List the sessions of writes that shards remember, or drop them.",
+            commandName: "sessions", abstract: "List or close client sessions.",
             discussion: """
-                A shard takes 16384 open sessions, 4096 of one client address; beyond that new ones hear "busy". This \
-                shows whose they are: a line for each session with its shard, token, the number of the client's address, \
-                and the seconds until it ends. With --drop those sessions are closed: their clients begin new ones, and \
-                a write that was under way may be reported as unknown.
+                A shard allows 16384 open sessions, 4096 per client address, and refuses new ones as busy. Each \
+                line shows the shard, token, client address hash and seconds until expiry. After --drop, clients \
+                open new sessions, and writes in flight may report an unknown outcome.
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "Only this shard.") var shard: ShardID?
-        @Option(help: "Only sessions of this client: its IP address, or the eight digits that stand for it.")
+        @Option(help: "Only this client's sessions: an IP address or its eight-digit hash.")
         var client: String?
         @Option(help: "Only the session with this token: 32 hexadecimal digits.") var token: String?
-        @Option(help: "Sessions of each shard at most, 1 to 65536 (default: 1000, and with --drop all).") var limit:
-            Int?
-        @Flag(help: "Close them; needs --client, --token or --all.") var drop = false
+        @Option(help: "Maximum sessions per shard, 1 to 65536 (default: 1000; all with --drop).") var limit: Int?
+        @Flag(help: "Close the sessions. Requires --client, --token or --all.") var drop = false
         @Flag(help: "With --drop: close the sessions of all clients.") var all = false
 
         private static let limits = 1...65_536

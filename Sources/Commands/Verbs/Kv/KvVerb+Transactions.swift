@@ -7,17 +7,22 @@ extension KvVerb {
     struct Txn: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "txn",
-            abstract: "Take the steps on standard input together, or none of them; exit code 2 if none.",
+            abstract: "Execute a transaction from standard input; exit code 2 if it aborts.",
             discussion: """
-                One a line; the last word is the rest of the line:
-                  if KEY VALUE | if-absent KEY | if-present KEY | if-version KEY VERSION    what must hold at first
+                One condition or step per line. The last argument is the rest of the line.
+                  if KEY VALUE | if-absent KEY | if-present KEY | if-version KEY VERSION
                   get KEY | put KEY VALUE | append KEY VALUE | delete KEY | add KEY NUMBER
                   rename KEY OTHER | copy KEY OTHER
-                  list PREFIX | delete-all PREFIX    the first keys that begin so, which needs a whole {tag}
-                  delete-range FIRST END    the first keys from one to below the other, which begin with the same {tag}
-                  put-for DURATION KEY VALUE | keep-for DURATION KEY | keep KEY    keys that end, as after 90s or 1h30m
-                Nobody sees what is between two steps. All keys must be of one slot: a {tag} in them keeps keys together. \
-                Each step has a result, in their order. Empty lines and those that begin with # say nothing.
+                  list PREFIX | delete-all PREFIX | delete-range FIRST END
+                  put-for TTL KEY VALUE | keep-for TTL KEY | keep KEY
+
+                The transaction is atomic and prints one result per step. All keys must be in one slot: give them \
+                the same {tag}. Prefixes and ranges must include the tag, and each such step covers at most 4096 \
+                keys. keep-for sets a TTL, such as 90s or 1h30m; keep removes it. Blank lines and lines starting \
+                with # are ignored.
+
+                Example:
+                  printf 'add {ann}cash -5\\nadd {ann}spent 5\\n' | flotilla kv txn
                 """)
         @OptionGroup var cluster: ClusterOptions
 
@@ -57,14 +62,14 @@ extension KvVerb {
         private static func obstacle(_ outcome: KvOutcome, _ text: TransactionText) -> String? {
             if outcome.isCarriedOut { return nil }
             // A retry may hear only that nothing was done.
-            guard let last = outcome.answers.last else { return "a condition doesn't hold" }
+            guard let last = outcome.answers.last else { return "a precondition failed" }
             let action = text.transaction.steps[outcome.answers.count - 1].action
             var takesDecimals = false
             if case .addDecimal = action { takesDecimals = true }
             let why =
                 switch last {
-                case .refused(.notANumber) where takesDecimals: "the value is no number"
-                case .refused(.notANumber): "the value is no whole number of 64 bits"
+                case .refused(.notANumber) where takesDecimals: "the value is not a number"
+                case .refused(.notANumber): "the value is not a 64-bit integer"
                 case .refused(.overflow): "the sum is too large"
                 case .refused(.tooLong): "the value would have more than \(Limits.valueBytesMax) bytes"
                 default: "there is no such key"
@@ -111,11 +116,16 @@ extension KvVerb {
 
     struct TTL: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "ttl", abstract: "Print how long a key is there still; exit code 2 if it is absent.",
-            discussion: "In seconds, or \"endless\". With --set or --remove it is changed first.")
+            commandName: "ttl", abstract: "Print a key's remaining TTL in seconds; exit code 2 if the key is absent.",
+            discussion: """
+                Prints "endless" for a key without a TTL. --set and --remove change the TTL first.
+
+                Example:
+                  flotilla kv ttl session --set 1h
+                """)
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "Let the key end after this long, as 90s or 1h30m.") var set: GoDuration?
-        @Flag(help: "Let the key be there until it is deleted.") var remove = false
+        @Option(help: "Expire the key after this duration, such as 90s or 1h30m.") var set: GoDuration?
+        @Flag(help: "Remove the key's TTL.") var remove = false
         @Argument var key: ByteArgument
 
         func validate() throws {

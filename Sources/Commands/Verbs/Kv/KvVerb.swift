@@ -7,8 +7,8 @@ struct KvVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Read and write keys.",
         discussion: """
-            Keys and values are bytes, as they are typed. One that begins with a dash goes behind --: \
-            flotilla kv put -- KEY -5
+            Keys and values are arbitrary bytes. If one starts with a dash, put -- before the arguments: flotilla \
+            kv put -- KEY -5
             """,
         subcommands: [
             Get.self, Put.self, Append.self, Delete.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
@@ -17,10 +17,13 @@ struct KvVerb: AsyncParsableCommand {
 
     struct Get: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "get", abstract: "Print the value of a key; nothing and exit code 2 if it is absent.",
+            commandName: "get", abstract: "Print a key's value; exit code 2 if the key is absent.",
             discussion: """
-                The value is printed as it is, with a line feed behind it. On a terminal characters that don't print \
-                stand as \\xNN. With -w json there is also its version, which kv cas takes.
+                A newline follows the value. On a terminal, non-printable bytes appear as \\xNN. -w json adds the \
+                key's version, for `kv cas --if-version`.
+
+                Example:
+                  flotilla kv get city
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var key: ByteArgument
@@ -47,9 +50,15 @@ struct KvVerb: AsyncParsableCommand {
     }
 
     struct Put: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "put", abstract: "Set the value of a key.")
+        static let configuration = CommandConfiguration(
+            commandName: "put", abstract: "Set a key's value.",
+            discussion: """
+                Examples:
+                  flotilla kv put city Lisbon
+                  flotilla kv put --ttl 90s session abc123
+                """)
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "Let the key end after this long, as 90s or 1h30m.") var ttl: GoDuration?
+        @Option(help: "Expire the key after this duration, such as 90s or 1h30m.") var ttl: GoDuration?
         @Argument var key: ByteArgument
         @Argument(help: "The value; - reads it from standard input.") var value: ByteArgument
 
@@ -78,7 +87,7 @@ struct KvVerb: AsyncParsableCommand {
             commandName: "append", abstract: "Append to the value of a key; prints its new length.")
         @OptionGroup var cluster: ClusterOptions
         @Argument var key: ByteArgument
-        @Argument(help: "What to append; - reads it from standard input.") var value: ByteArgument
+        @Argument(help: "The bytes to append; - reads them from standard input.") var value: ByteArgument
 
         func run() async throws {
             let client = cluster.makeClient()
@@ -105,12 +114,18 @@ struct KvVerb: AsyncParsableCommand {
 
     struct CompareAndSet: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "cas", abstract: "Replace a value if it is what is expected; exit code 2 if it isn't.",
+            commandName: "cas", abstract: "Compare and set a value; exit code 2 if the comparison fails.",
             discussion:
-                "flotilla kv cas KEY EXPECTED VALUE. With --absent or --if-version EXPECTED is left out; with --remove VALUE is."
+                """
+                The arguments are KEY EXPECTED VALUE. Omit EXPECTED with --absent or --if-version. Omit VALUE \
+                with --remove.
+
+                Example:
+                  flotilla kv cas city Lisbon Porto
+                """
         )
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "Expect that nothing has written to the key since kv get -w json gave this version.")
+        @Option(help: "Expect this version, as printed by `kv get -w json`.")
         var ifVersion: UInt64?
         @Flag(help: "Expect that the key is absent.") var absent = false
         @Flag(help: "Delete the key instead of setting it.") var remove = false

@@ -27,13 +27,13 @@ package struct TransactionText {
         while let line = splitter.next() ?? splitter.last() {
             number += 1
             guard case .whole(let bytes) = line else {
-                throw Mistake(sentence: "line \(number) is longer than any key and value may be")
+                throw Mistake(sentence: "line \(number) exceeds the maximum key and value size")
             }
             if bytes.isEmpty || bytes.first == UInt8(ascii: "#") { continue }
             guard let item = Self.read(bytes) else {
                 let shown = String(
                     decoding: TerminalText.escape(Array(bytes.prefix(Self.shownMax))), as: UTF8.self)
-                throw Mistake(sentence: "line \(number), \"\(shown)\", is none of these: \(Self.forms)")
+                throw Mistake(sentence: "line \(number), \"\(shown)\", is not valid: \(Self.forms)")
             }
             switch item {
             case .condition(let condition): transaction.guards.append(condition)
@@ -41,8 +41,11 @@ package struct TransactionText {
                 if let listed = Self.listed(before: step, in: transaction) {
                     throw Mistake(
                         sentence:
-                            "line \(number) would delete keys that \"list \(listed)\" may not have shown: it shows a page, and "
-                            + "delete-all takes more; delete the listed keys by their names, each under if-version, or use delete-all alone"
+                            """
+                            line \(number) would delete keys that "list \(listed)" may not have shown, because \
+                            list returns one page; delete the listed keys by name with if-version, or use \
+                            delete-all alone
+                            """
                     )
                 }
                 transaction.steps.append(step)

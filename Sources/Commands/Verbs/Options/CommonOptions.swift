@@ -8,7 +8,7 @@ struct ClusterOptions: ParsableArguments {
         help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
     var endpoints: String?
 
-    @Option(name: [.customShort("w"), .customLong("write-out")], help: "How to print: table or json.")
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
     var format: OutputFormat = .table
 
     @Option(help: "Give up after this many seconds, greater than 0.")
