@@ -394,8 +394,8 @@ def another_server_takes_over(browser):
 def redis_clients_are_shown_where_they_are_served(browser):
     with Fixture(interval_ms=500) as fixture:
         open_page(browser, fixture.url, "topology?open=100 101")
-        has(browser, "#panel", "Redis' clients: 12 connections, commands 300/s, MOVED 0.3/s, slow 0.6/s.")
-        shown = browser.evaluate("[...document.querySelectorAll('.detail')].map((each) => each.innerText.includes(\"Redis' clients\"))")
+        has(browser, "#panel", "Redis clients: 12 connections, commands 300/s, MOVED 0.3/s, slow 0.6/s.")
+        shown = browser.evaluate("[...document.querySelectorAll('.detail')].map((each) => each.innerText.includes(\"Redis clients\"))")
         expect(sorted(shown) == [False, True], f"of group 101, where none are served, too: {shown}")
         clean(browser)
 

@@ -86,7 +86,7 @@ import Testing
     }
 
     @Test func anOlderFormatIsRefused() throws {
-        try refuses(.sqlite, saying: ["format 1", "from \(DirectoryIdentity.formatOldest)", "replace the member"]) {
+        try refuses(.sqlite, saying: ["format 1", "is \(DirectoryIdentity.formatOldest)", "replace the member"]) {
             path in
             _ = try open(path, .sqlite)
         } prepare: { path in

@@ -78,7 +78,7 @@ export class GroupDetail {
     const doors = group.nodes.map((node) => node.redis).filter(Boolean);
     const sum = (name) => doors.reduce((total, door) => total + door[name], 0);
     show(this.redis, doors.length > 0);
-    text(this.redis, `Redis' clients: ${plural(sum("connections"), "connection")}, commands ${rate(sum("commandsPerSecond"))}, MOVED ${rate(sum("redirectsPerSecond"))}, slow ${rate(sum("slowPerSecond"))}.`);
+    text(this.redis, `Redis clients: ${plural(sum("connections"), "connection")}, commands ${rate(sum("commandsPerSecond"))}, MOVED ${rate(sum("redirectsPerSecond"))}, slow ${rate(sum("slowPerSecond"))}.`);
     const commands = group.nodes.flatMap((node) => (node.redis?.commands ?? []).map((command) => ({ node: node.id, ...command })));
     show(this.commands.element, commands.length > 0);
     this.commands.update(commands);

@@ -9,11 +9,13 @@ extension KvVerb {
             commandName: "batch",
             abstract: "Execute operations from standard input and print one result per line.",
             discussion: """
-                Lines: get KEY | put KEY VALUE | append KEY VALUE | delete KEY | cas KEY EXPECTED VALUE. The value of \
-                put, append and cas is the rest of the line; the line's end, LF or CR LF, is no part of it. Every line \
-                has a result; a blank line gets an empty one. Many lines are in flight at once; lines that touch \
-                the same key may be executed in any order unless --in-order is given. With -w json values that hold \
-                line feeds stay on one line.
+                Operations: get KEY | put KEY VALUE | append KEY VALUE | delete KEY | cas KEY EXPECTED VALUE. \
+                VALUE is the rest of the line, without LF or CR LF. There is no quoting. A blank line gets an \
+                empty result. Results are printed in input order, but operations may execute in any order unless \
+                --in-order is set. Use -w json for values that contain newlines.
+
+                Example:
+                  printf 'put a 1\\nget a\\n' | flotilla kv batch --in-order
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Execute the operations sequentially.") var inOrder = false
