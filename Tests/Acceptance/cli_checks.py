@@ -536,7 +536,7 @@ def a_batch_answers_every_line(engine):
         code, out, err = cluster.cli("kv", "batch", "--in-order", stdin=lines)
         found = out.split(b"\n")
         require(code == 64 and found.pop() == b"" and len(found) == 9, f"exit {code}: {out} {err}")
-        require(found[2] == b"" and b'"nonsense" is no operation' in found[4], f"{out}")
+        require(found[2] == b"" and b'"nonsense" is not a valid operation' in found[4], f"{out}")
         require([found[place] for place in (0, 1, 3, 5, 6, 7, 8)] == [b"OK", b"1", b"1", b"OK", b"2", b"OK", b"-v"], f"{out}")
         require(cluster.run("kv", "get", "a") == b"2\n", "the carriage return is in the value")
         code, out, err = cluster.cli("kv", "batch", "--in-order", "-w", "json", stdin=lines)
@@ -625,7 +625,7 @@ def a_transaction_is_one_step_and_happens_once(engine):
             code, out, err = txn(text)
             require(code == 2 and not out and why in err and "nothing was done" in err, f"{text!r}: {code} {out} {err}")
         require(cluster.get("{a}state") == "open", "half of a transaction was done")
-        for text, why in (("put a 1\nput b 1\n", "one slot"), ("putt a 1\n", 'line 1, "putt a 1", is none of these'),
+        for text, why in (("put a 1\nput b 1\n", "one slot"), ("putt a 1\n", 'line 1, "putt a 1", is not valid'),
                           ("", "no step")):
             code, out, err = txn(text)
             require(code in (1, 64) and not out and why in err, f"{text!r}: {code} {out} {err}")
