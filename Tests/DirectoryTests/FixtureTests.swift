@@ -38,7 +38,7 @@ import Testing
                 "\(root)/node", engine: kind, role: role, groupId: identity.groupId, nodeId: identity.nodeId,
                 incarnation: identity.incarnation)
             let engine = try directory.openEngine()
-            #expect(try NodeDirectory.identity(at: "\(root)/node")?.format == DirectoryIdentity.formatNewest)
+            #expect(try NodeDirectory.identity(at: "\(root)/node")?.format == DirectoryIdentity.formatInitial)
             let table = try FamilyTable(engine: engine)
             try table.sweepUnmapped()
             let view = try engine.snapshot()

@@ -29,7 +29,7 @@ import Testing
 
     /// Finds the tags that the decoders accept, so a new command fails here until it is recorded.
     @Test func theNewestLogsHoldEveryCommandTag() throws {
-        let bodies = (0..<48).flatMap { [Array(repeating: UInt8(0), count: $0), Array(repeating: 1, count: $0)] }
+        let bodies = (0..<96).map { [UInt8](repeating: UInt8($0 % 2), count: $0 / 2) }
         func accepted(_ decodes: ([UInt8]) -> Bool) -> Set<UInt8> {
             Set((0...255).filter { tag in bodies.contains { decodes([tag] + $0) } })
         }
