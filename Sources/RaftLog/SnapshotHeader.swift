@@ -23,9 +23,13 @@ public struct SnapshotHeader: Sendable, Equatable {
         }
     }
 
-    public var encoded: [UInt8] {
+    public var encoded: [UInt8] { encoded(namesTerm: term > applied.position.term) }
+
+    /// Release cada8d8 rejects this encoding, which keeps it from misreading the snapshot's records.
+    package var encodedAsVersion2: [UInt8] { encoded(namesTerm: true) }
+
+    private func encoded(namesTerm: Bool) -> [UInt8] {
         var writer = ByteWriter()
-        let namesTerm = term > applied.position.term
         writer.byte(namesTerm ? 2 : 1)
         writer.blob(applied.encoded)
         writer.blob(membership.encoded)

@@ -132,6 +132,17 @@ def mixed_bootstrap(old):
         print("a new cluster with an old initial member starts at the old version")
 
 
+def old_group(old):
+    with Cluster(groups=(100,), replicas=1, controllers=1) as cluster:
+        controller, node = cluster.nodes
+        controller.start()
+        restart(node, old)
+        wait_for("the old group", lambda: node_status(node)["healthy"])
+        for force in ([], ["--force"]):
+            require_refusal(cluster, ["controller", "join", f"100={node.address}", *force], "upgrade it")
+        print("an old group cannot join a finalized cluster")
+
+
 def change_map(cluster, old, *arguments):
     code, output = run_old(old, "controller", *arguments, "--endpoints", cluster.endpoints, "--timeout", "50")
     require(code == 0, output)
@@ -164,6 +175,29 @@ def full_stop(old):
         print("full stop: the controllers agree and no key is lost")
 
 
+def replayed_join(old):
+    """The only controller replays its log after kill -9, and a group leaves at once."""
+    with Cluster("sqlite", replicas=1, controllers=1, shards=2, server=old).up() as cluster:
+        cluster.put_many(list(KEYS.items()))
+        for node in cluster.nodes:
+            node.kill()
+        for node in cluster.nodes:
+            restart(node, PROGRAM)
+        change_map(cluster, PROGRAM, "leave", "100")
+        require(cluster.contents() == KEYS, "keys were lost")
+        print("replayed join: no key is lost")
+
+
+def old_backup_tool(old):
+    with Cluster("lmdb", groups=(100,), replicas=1, controllers=1, server=old).up() as cluster:
+        for node in cluster.nodes:
+            restart(node, PROGRAM)
+        cluster.put_many(list(KEYS.items()))
+        code, _ = run_old(old, "snapshot", "save", "--endpoint", cluster.nodes[1].address, "--out", f"{cluster.path}/s")
+        require(code != 0, "the old build saved records that it would misread")
+        print("the old build cannot take a snapshot")
+
+
 def mixed_group(old):
     with Cluster("mixed", groups=(100,), controllers=1, server=old).up() as cluster:
         with Writers(cluster, count=4, rest=0.01) as writers:
@@ -180,5 +214,9 @@ def mixed_group(old):
 
 
 if __name__ == "__main__":
-    for scenario in {"rolling": [rolling, mixed_bootstrap], "full-stop": [full_stop, mixed_group]}[sys.argv[1]]:
+    scenarios = {
+        "rolling": [rolling, mixed_bootstrap, old_group],
+        "full-stop": [full_stop, replayed_join, old_backup_tool, mixed_group],
+    }
+    for scenario in scenarios[sys.argv[1]]:
         scenario(sys.argv[2])

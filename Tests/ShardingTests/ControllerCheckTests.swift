@@ -41,6 +41,7 @@ import Testing
             #expect(bench.map.shards == expected && bench.map.number == highest + 1)
         }
         #expect(try state(right) == state(wrong))
+        #expect(wrong.map.groups.values.allSatisfy { $0.hasReported })
         #expect(try wrong.refusal(.adoptState(chosen))?.kind == .busy)
     }
 
@@ -55,8 +56,8 @@ import Testing
     }
 
     @Test func aLeaderNeedsAQuorumAtItsOwnIndex() throws {
-        var behind = try state(wrong)
-        behind.applied -= 1
+        try right.hear()
+        let behind = try state(wrong)
         #expect(try check(right, .state(behind), .unreachable).verdict(ownership) == .undecided)
         #expect(try check(right, .state(behind), .state(state(right))).verdict(ownership) == .consistent)
         #expect(try check(right, .legacy, .unreachable).verdict(ownership) == .consistent)
@@ -77,6 +78,14 @@ import Testing
         #expect(throws: KvError.self) { try agreeing.rebuild(ownership, lost: []) }
         moved.records[2] = ownership.records[2]
         #expect(throws: KvError.self) { try agreeing.rebuild(moved, lost: []) }
+    }
+
+    @Test func aGroupWithDataLeavesByMigrationAfterAReplayedJoin() throws {
+        if case .correct(let commands) = try check(right, .state(state(right)), .unreachable).verdict(ownership) {
+            for command in commands { try right.run(command) }
+        }
+        try right.run(.leave([2]))
+        #expect(right.map[1].move == ShardMap.Move(from: 2, to: 1, epoch: 2, phase: .moving))
     }
 
     @Test func theHashIgnoresMessageText() throws {

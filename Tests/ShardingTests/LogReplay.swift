@@ -68,7 +68,8 @@ enum LogReplay {
         let (header, families) = try SnapshotHeader.read(layout, in: view)
         for row in header.stateRows {
             let key = row.key.dropFirst()
-            if ["changed/", "oldest", "d"].contains(where: { key.starts(with: $0.utf8) }) { continue }
+            let isDecision = key.count == 17 && key.starts(with: "d\0".utf8)
+            if isDecision || ["changed/", "oldest"].contains(where: { key.starts(with: $0.utf8) }) { continue }
             add(row.key, key.starts(with: "request/".utf8) ? Array(row.value.prefix(2)) : row.value)
         }
         for (name, family) in zip(header.families, families) where name != "configs" {

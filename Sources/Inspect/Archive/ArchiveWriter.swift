@@ -45,7 +45,7 @@ public final class ArchiveWriter {
         let format = try ArchiveManifest.format(for: ClusterVersion(of: header))
         var bytes = header.encoded
         if format == 1, try RecordMetadataGuard.isNeeded(header, families, in: "\(path)/\(group)") {
-            bytes = RecordMetadataGuard.encode(header)
+            bytes = header.encodedAsVersion2
         }
         try writeFile("\(path)/\(group)/\(Archive.headerName)", bytes)
         var row = ArchiveManifest.Group(

@@ -1,4 +1,3 @@
-internal import Bytes
 internal import Engines
 internal import RaftLog
 internal import Sharding
@@ -21,18 +20,5 @@ enum RecordMetadataGuard {
             }
         }
         return false
-    }
-
-    /// Encodes `header` as version 2, which is version 1 with the term after the membership.
-    static func encode(_ header: SnapshotHeader) -> [UInt8] {
-        let shortest = header.encoded
-        guard shortest.first == 1 else { return shortest }
-        var writer = ByteWriter()
-        writer.byte(2)
-        writer.blob(header.applied.encoded)
-        writer.blob(header.membership.encoded)
-        let rest = shortest.dropFirst(writer.bytes.count)
-        writer.varint(header.term)
-        return writer.bytes + rest
     }
 }

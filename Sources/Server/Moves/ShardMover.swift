@@ -88,7 +88,12 @@ final class ShardMover: Sendable {
     private func answer(_ question: MoveQuestion) async throws -> MoveAnswer {
         let own = node.options.gid
         switch question {
-        case .map(let number): return .map(try await controllers.config(newerThan: number))
+        case .map(let number):
+            let (map, isVerified) = try await controllers.config(newerThan: number)
+            if isVerified { return .map(map) }
+            // Redirects may use it, because each group checks ownership against its own records.
+            if map.clusterID == node.clusterID { note(map) }
+            throw KvError(.busy, "the controller has not verified its shard map")
         case .records:
             let layout = node.layout
             return try await node.read { try MoveAnswer(recordsIn: GroupReader(layout, in: $0)) }

@@ -5,6 +5,8 @@ internal import RaftLog
 extension Node {
     /// How long a node may take to begin to listen.
     private static var patience: Duration { .milliseconds(1_500) }
+    /// Bounds the connections of a forced join. The activation of a version checks every member in any case.
+    private static var forcedChecksMax: Int { 64 }
 
     /// Refuses addresses at which no node of their group answers, and one node under two names.
     func check(_ joining: [GroupID: [String]]) async throws(KvError) {
@@ -32,6 +34,15 @@ extension Node {
             if let other = lives.updateValue(address, forKey: found.answer.incarnation) {
                 throw KvError(.failedPrecondition, "\(other) and \(address) are the same node")
             }
+        }
+    }
+
+    /// Refuses old builds among the nodes that respond. `join --force` does not override this.
+    func checkBuilds(of joining: [GroupID: [String]]) async throws(KvError) {
+        let nodes: ArraySlice<(GroupID, String)> = joining.flatMap { gid, addresses in addresses.map { (gid, $0) } }
+            .prefix(Self.forcedChecksMax)
+        for case (let address, let found?) in await nodes.concurrentMap({ ($1, await self.identify($1, of: $0)) }) {
+            try checkBuild(of: found, at: address)
         }
     }
 

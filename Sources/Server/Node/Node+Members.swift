@@ -138,8 +138,8 @@ extension Node {
         throw KvError(
             .failedPrecondition,
             """
-            member \(names) lacks a shard activated at entry \(blockedAt[first] ?? 0), so a membership change \
-            would block writes; check its log, and retry after it has fetched the shard
+            member \(names) lacks the shard or the build for entry \(blockedAt[first] ?? 0), so a membership change \
+            would block writes; check its log, and retry after it has applied the entry
             """
         )
     }

@@ -104,14 +104,14 @@ extension Node: ReplicaTransport {
                 throw KvError(.failedPrecondition, "the receiver is not a member of the group")
             }
             guard status.waitsFor == nil else {
-                throw KvError(.unavailable, "this node waits for a snapshot itself")
+                throw KvError(.unavailable, "this node cannot apply its next log entry; see its status")
             }
             return try await exports.open(in: directory.staging) { [self] directory, _ in
                 let promise = try promiseRoomForSnapshot()
                 defer { withExtendedLifetime(promise) {} }
                 let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
                 try checkReceiver()
-                return (made.header.encoded, made.manifests)
+                return (made.header.encodedAsVersion2, made.manifests)
             }
         case .shard(let shard, let isWhole): return try await openShard(shard, isWhole)
         case .copy(let fromLeader):
@@ -127,7 +127,7 @@ extension Node: ReplicaTransport {
         let status = host.status
         if obstacle != nil { throw unavailable() }
         guard status.waitsFor == nil else {
-            throw KvError(.unavailable, "this node waits for a snapshot itself")
+            throw KvError(.unavailable, "this node cannot apply its next log entry; see its status")
         }
         if fromLeader, status.role != .leader { throw notLeader() }
         guard status.role == .leader || status.leader != nil else {
@@ -144,7 +144,7 @@ extension Node: ReplicaTransport {
             defer { withExtendedLifetime(promise) {} }
             let made = try host.exportSnapshot(for: nil, formats: [ChunkFormat.portable], to: directory)
             try checkReceiver()
-            return (made.header.encoded, made.manifests)
+            return (made.header.encodedAsVersion2, made.manifests)
         }
         export.source = .init(id: options.id, engine: engine.kind.rawValue, leads: leads)
         return export

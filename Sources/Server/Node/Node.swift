@@ -520,7 +520,7 @@ extension RaftCore.Resignation {
         switch self {
         case .nobodyAnswers: "no quorum responded within an election timeout"
         case .diskStands: "its disk has stalled"
-        case .isBlocked: "the next log entry needs staged data that is missing"
+        case .isBlocked: "it cannot apply the next log entry"
         case .isRemoved: "it was removed from the group"
         }
     }

@@ -61,7 +61,7 @@ final class ControllerLink: Sendable {
     }
 
     /// The newest config, or, when `newerThan` is given, the first one above it (or the same after a while).
-    func config(newerThan: UInt64?) async throws -> ShardMap {
+    func config(newerThan: UInt64?) async throws -> (map: ShardMap, isVerified: Bool) {
         var request = Flotilla_V1_QueryRequest()
         if let newerThan {
             request.newerThan = newerThan
@@ -71,8 +71,7 @@ final class ControllerLink: Sendable {
             try await client.query(request, options: options)
         }
         places.withLock { $0.learn(response.controllers) }
-        guard !response.unverified else { throw KvError(.busy, "the controller has not verified its shard map") }
-        return HeldMap(response.config).map
+        return (HeldMap(response.config).map, !response.unverified)
     }
 
     func report(

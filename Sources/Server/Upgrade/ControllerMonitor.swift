@@ -87,6 +87,8 @@ final class ControllerMonitor: Sendable {
         switch check.verdict(await ownership(for: check)) {
         case .undecided: break
         case .consistent: release(term: term)
+        case .correct(let commands):
+            for command in commands { _ = try await node.propose(command.encoded(requestID: [])) }
         case .hold(let reason): hold(reason)
         case .adopt(let chosen): try await adopt(chosen, term: term)
         }

@@ -21,6 +21,8 @@ package struct ControllerCheck: Sendable {
         case undecided
         /// Propose this state.
         case adopt(ControllerReplicaState)
+        /// The replicas agree. Propose these commands, which release 70b7754 also applies, and check again.
+        case correct([ControllerCommand])
         /// Hold migrations for this reason.
         case hold(String)
     }
@@ -75,16 +77,21 @@ package struct ControllerCheck: Sendable {
 
     package func verdict(_ ownership: ShardOwnership) -> Verdict {
         if needsRecords {
-            guard let chosen = candidates.first(where: { ownership.conflicts(with: $0.map).isEmpty }) else {
+            guard var chosen = candidates.first(where: { ownership.conflicts(with: $0.map).isEmpty }) else {
                 return .hold(explainConflict(ownership))
             }
             if replicasDiffer {
+                ownership.markReported(in: &chosen.map)
                 return missing.isEmpty
                     ? .adopt(renumbered(chosen)) : .hold("the controller's replicas differ; \(missingRemedy)")
             }
         }
         let unchecked: Int = missing.count { peers[$0] != .legacy }
-        return peers.count + 1 - unchecked >= quorum ? .consistent : .undecided
+        guard peers.count + 1 - unchecked >= quorum else { return .undecided }
+        let reports: [ControllerCommand] = ownership.unreported(in: own.map).map {
+            .relocate($0, [], membershipIndex: 0)
+        }
+        return reports.isEmpty ? .consistent : .correct(reports)
     }
 
     /// The state to adopt when an operator asks to derive the map from the records.

@@ -14,6 +14,16 @@ package struct ShardOwnership: Sendable {
     /// The shards for which the records do not confirm the map.
     package func conflicts(with map: ShardMap) -> [ShardID] { map.shardIDs.filter { !confirms(map[$0], of: $0) } }
 
+    /// The groups that hold data although the map says that they have never served. A `leave` would reassign their
+    /// shards without a migration. Replaying a join of cada8d8 produces this state.
+    func unreported(in map: ShardMap) -> [GroupID] {
+        records.filter { map.groups[$0.key]?.hasReported == false && !$0.value.isEmpty }.keys.sorted()
+    }
+
+    func markReported(in map: inout ShardMap) {
+        for gid in unreported(in: map) { map.groups[gid]?.hasReported = true }
+    }
+
     private func copies(of shard: ShardID) -> [GroupID: ShardRecord] { records.compactMapValues { $0[shard] } }
 
     /// Groups act before they report, so each record may be one step of a migration ahead of the row.
@@ -40,8 +50,7 @@ package struct ShardOwnership: Sendable {
                 map.groups[gid] = group
             }
         }
-        // A leaving group that has not reported would lose its shards without a migration.
-        for gid in records.keys { map.groups[gid]?.hasReported = true }
+        markReported(in: &map)
         return map
     }
 
@@ -62,7 +71,8 @@ package struct ShardOwnership: Sendable {
         guard let lost = unreachable.contains(old.gid) ? old.gid : unreachable.min() else {
             throw Self.ambiguous(shard, "is in no known group")
         }
-        return ShardMap.Row(gid: lost, epoch: max(epoch, old.epoch), isBlank: false)
+        return ShardMap.Row(
+            gid: lost, epoch: max(epoch, old.epoch), isBlank: old.isBlank && lost == old.gid && copies.isEmpty)
     }
 
     private static func ambiguous(_ shard: ShardID, _ finding: String) -> KvError {

@@ -75,6 +75,8 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
             // Those that are in the map already have been asked.
             let known = try await knownMap()?.groups ?? [:]
             try await node.check(groups.filter { Set($0.value) != Set(known[$0.key]?.addresses ?? []) })
+        } else {
+            try await node.checkBuilds(of: groups)
         }
         return try await execute(.join(groups), request.requestID)
     }

@@ -40,7 +40,9 @@ struct UpgradeService<Machine: StateMachine>: Flotilla_V1_Upgrade.SimpleServiceP
         try node.check(Party(request.party))
         let controller: Controller = try requireController()
         let version: ClusterVersion = ClusterVersion(rawValue: request.version)
-        try VersionGate.checkFeature("activation", needs: version, active: node.preparedVersion)
+        guard version <= node.preparedVersion else {
+            throw KvError(.unavailable, "the controller's leader is not prepared for cluster version \(version)")
+        }
         try await controller.monitor.requireAgreement()
         try await controller.activator.activate(version)
         return Flotilla_V1_ActivateResponse()
