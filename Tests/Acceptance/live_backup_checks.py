@@ -401,7 +401,7 @@ def a_copy_that_does_not_fit_is_refused(engine):
                 code, _, err = save(cluster, node.address, out)
                 if code != 0:
                     break
-            require(code == 1 and "a copy takes about" in err, f"no room there: exit {code}: {err}")
+            require(code == 1 and "a copy needs about" in err, f"no room there: exit {code}: {err}")
             require(not os.path.exists(out), "a refused save left something")
             cluster.run("kv", "put", "after", "v")
         finally:
