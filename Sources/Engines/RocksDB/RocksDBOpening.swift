@@ -15,8 +15,20 @@
         let families: [(name: String, family: RocksFamily)]
 
         init(path: String, readOnly: Bool, mark: SyncMark) throws(EngineError) {
+            try Self.requireCurrentFile(path)
             try RocksManifest.check(path, mark)
             self = try Self.recover(path, readOnly: readOnly, mark)
+        }
+
+        /// Without `CURRENT`, RocksDB creates a new database and deletes the existing tables as obsolete. A first start writes
+        /// that file before any table or WAL record.
+        private static func requireCurrentFile(_ path: String) throws(EngineError) {
+            guard !fileExists("\(path)/CURRENT") else { return }
+            let hasData: Bool = (directoryEntries(path) ?? []).contains {
+                ($0.hasSuffix(".sst") || $0.hasSuffix(".log")) && fileBytes("\(path)/\($0)") != 0
+            }
+            guard hasData else { return }
+            throw .corruption(place: "\(path)/CURRENT is missing; restore that file, or replace the node")
         }
 
         private static func recover(_ path: String, readOnly: Bool, _ mark: SyncMark) throws(EngineError) -> Self {

@@ -1,0 +1,24 @@
+"""A node with a damaged directory refuses to start and destroys nothing."""
+
+import signal
+from pathlib import Path
+
+from checks import check
+from harness import Cluster, require
+
+
+@check(engines=["rocksdb"])
+def missing_current_file_is_refused_without_changes(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1).up() as cluster:
+        node = cluster.group(100)[0]
+        cluster.run("kv", "put", "k", "v")
+        node.kill(signal.SIGTERM)
+        files = Path(node.directory, "engine")
+        saved = (files / "CURRENT").rename(Path(cluster.path, "CURRENT"))
+        before = {file.name: file.read_bytes() for file in files.iterdir()}
+        code, _, error = cluster.cli(*node.arguments())
+        require(before == {file.name: file.read_bytes() for file in files.iterdir()}, "the refused start changed files")
+        require(code == 1 and "CURRENT is missing" in error, f"exit {code}: {error}")
+        saved.rename(files / "CURRENT")
+        node.start()
+        require(cluster.get("k") == "v", "the key is lost")
