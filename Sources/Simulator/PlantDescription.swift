@@ -94,7 +94,7 @@ extension Simulation.Plant: PlantedBug {
             PlantDescription(
                 "a replica grants votes while its leader is alive",
                 "dissertation, section 4.2.3",
-                ["a majority heard its leader", "nothing failed"])
+                ["a majority could reach its leader", "nothing failed"])
         case .noCheckQuorum:
             PlantDescription(
                 "a leader without a quorum does not step down",
@@ -109,12 +109,12 @@ extension Simulation.Plant: PlantedBug {
             PlantDescription(
                 "a replica with a stalled disk keeps requesting pre-votes",
                 "Flotilla regression",
-                ["asks for votes, and its disk", "no other leader", "nobody has led"])
+                ["asks for votes, and its disk", "no other leader", "no node has led"])
         case .timeoutsNotRandom:
             PlantDescription(
                 "election timeouts are not randomized",
                 "Raft, section 5.2",
-                ["no other leader", "nobody has led"])
+                ["no other leader", "no node has led"])
         case .transferNeverEnds:
             PlantDescription(
                 "a failed leadership transfer is never cancelled",
@@ -283,7 +283,7 @@ extension Simulation.Plant: PlantedBug {
             PlantDescription(
                 "a snapshot leaves the old log's rows on the disk",
                 "hashicorp/raft #697",
-                ["nobody has written"])
+                ["no leader has written"])
         case .compactsDuringSnapshots:
             PlantDescription(
                 "the log after a snapshot in transit is compacted",

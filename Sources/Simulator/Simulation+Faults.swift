@@ -78,7 +78,7 @@ extension Simulation {
             let member = nodes[leader].shell?.driver.core.membership[nodes[node].id],
             member.incarnation == nodes[node].incarnation
         else { return }
-        note(node, "fault: a snapshot that nobody needs")
+        note(node, "fault: an unnecessary snapshot")
         guard chance(50) else { return try sendSnapshot(leader, to: member, within: 40) }
         // It overtakes what tells the replica of the commits in it, and what it has acknowledged beyond is all that the leader
         // counts on: the others hear nothing.

@@ -81,7 +81,7 @@ extension Simulation {
         let term = nodes[node].shell?.driver.core.term ?? 0
         try violate(
             "n\(nodes[node].id) was elected in term \(term) although "
-                + (trial.current == nil ? "nothing failed" : "a majority heard its leader"))
+                + (trial.current == nil ? "nothing failed" : "a majority could reach its leader"))
     }
 
     /// Looks around again and again once everything has healed and settled.
@@ -95,7 +95,7 @@ extension Simulation {
             let since = knowledge.leaderlessSince ?? now
             knowledge.leaderlessSince = since
             if now > max(since, knowledge.excusedUntil) + Self.leaderlessMax {
-                try violate("nobody has led for \(now - since) ms although nothing failed")
+                try violate("no node has led for \(now - since) ms although nothing failed")
             }
             return
         }

@@ -142,7 +142,7 @@ extension Simulation {
             let position = LogPosition(index: row.index, term: row.term)
             let known = knowledge.entries[position]
             if position.index != previous.index + 1 || known.map({ $0.previous != previous.term }) ?? false {
-                objection = "n\(id) finds \(position) after \(previous) in its log, which nobody has written"
+                objection = "n\(id) finds \(position) after \(previous) in its log, which no leader has written"
                 return false
             }
             previous = position

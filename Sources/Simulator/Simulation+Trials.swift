@@ -48,14 +48,14 @@ extension Simulation {
     mutating func carryOut(_ next: Trial) throws {
         if case .over = next { return try endTrial() }
         guard let leader = currentLeader, let core = nodes[leader].shell?.driver.core else {
-            try violate("nobody leads \(now - convergedAt) ms after everything has converged")
+            try violate("no node leads \(now - convergedAt) ms after everything has converged")
         }
         let voters = core.membership.voters
         trial = TrialState(current: next, node: leader, term: core.term, isDue: voters.count >= 3)
         switch next {
         case .deafFollower:
             guard trial.isDue, let deaf = voters.last(where: { $0 != core.id }) else { return }
-            note(leader, "trial: n\(deaf) no longer hears it")
+            note(leader, "trial: n\(deaf) no longer receives its messages")
             cut.insert(Link(from: core.id, to: deaf))
         case .lateFollower:
             guard trial.isDue, knobs.driver.retainedEntries < 1_000, let late = voters.last(where: { $0 != core.id })
@@ -64,7 +64,7 @@ extension Simulation {
             isolate(Int(late.rawValue))
             queue.schedule(.trialWrite(until: now + Self.electionMax - 300), at: now + 10)
         case .lonelyLeader:
-            note(leader, "trial: nobody hears it, nor it them")
+            note(leader, "trial: it is isolated")
             isolate(leader)
         case .standingDisk:
             note(leader, "trial: its disk stands still")

@@ -265,7 +265,7 @@ struct ClusterModel {
 
     private mutating func unfreeze(_ shard: ShardEpoch, _ gid: GroupID) -> Finding {
         guard rejected.contains(shard) else {
-            return .objection("group \(gid) serves \(shard) again, and nobody has rejected its move")
+            return .objection("group \(gid) serves \(shard) again, and no group has rejected its move")
         }
         if case .frozen(gid, shard, _)? = places[shard.shard] {
             places[shard.shard] = .served(by: gid, epoch: shard.epoch)
@@ -342,7 +342,7 @@ struct ClusterModel {
         // It was asked for before the target was lost.
         if undone.contains(shard) { return .nothing }
         guard let target = activated[shard] else {
-            return .objection("group \(gid) removes its copy of \(shard), which nobody has activated")
+            return .objection("group \(gid) removes its copy of \(shard), which no group has activated")
         }
         guard collected.insert(shard).inserted else { return .nothing }
         return .collected(shard, by: target)
@@ -389,7 +389,7 @@ struct ClusterModel {
 
     private func describe(_ shard: ShardID) -> String {
         switch places[shard] {
-        case nil: "nobody's"
+        case nil: "unassigned"
         case .lost?: "lost"
         case .served(let gid, let epoch)?: "served by group \(gid) under epoch \(epoch)"
         case .frozen(let gid, let move, let target)?:

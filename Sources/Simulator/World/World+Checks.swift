@@ -183,7 +183,7 @@ extension World {
             } else {
                 let place = GroupKnowledge.place(entry.index)
                 if place != groups[group].knowledge.committed.count {
-                    try violate("\(name) applied entry \(entry.index), and nobody has applied those before it")
+                    try violate("\(name) applied entry \(entry.index), and no replica has applied those before it")
                 }
                 // Log time follows the clocks of a quorum, of which at most one is wrong.
                 if entry.stamp > UInt64(Self.epoch) + now + 1_000, groups[group].nodes.count > 2,
@@ -237,7 +237,9 @@ extension World {
             case .objection(let sentence): try violate("\(nodes[node].name): \(sentence)")
             case .executed(let stamp, let answered):
                 report.executed += 1
-                guard let id = history.writes[stamp] else { try violate("entry \(entry.index) is nobody's write") }
+                guard let id = history.writes[stamp] else {
+                    try violate("entry \(entry.index) matches no client's write")
+                }
                 note(node, "executes #\(id) at \(entry.index)")
                 if history.operations[id].isExecuted {
                     try violate("write #\(id) is executed twice, the second time at entry \(entry.index)")
@@ -245,7 +247,7 @@ extension World {
                 history.operations[id].executed = (answered, takeNumber())
                 if let answer = promised.removeValue(forKey: id) { try checkExecuted(id, as: answer) }
                 if history.operations[id].outcome == .failed {
-                    try violate("write #\(id) is executed, and its client has heard that nothing was done")
+                    try violate("write #\(id) is executed, and its client was told that nothing was done")
                 }
             }
         case .controller(let reply):
@@ -367,7 +369,7 @@ extension World {
                 }
             }
         }
-        if map.shards.contains(where: { $0.gid == .none }) { try violate("a shard belongs to nobody at the end") }
+        if map.shards.contains(where: { $0.gid == .none }) { try violate("a shard has no owner at the end") }
     }
 
     /// By the names of families.
@@ -403,7 +405,7 @@ extension World {
     /// replicas have done things is tried first: what is still undecided after a long search is a violation that wasn't proved.
     mutating func checkHistories() throws {
         if let id = promised.keys.min() {
-            try violate("the client of write #\(id) hears that it was done, and no replica has executed it")
+            try violate("the client of write #\(id) is told that it was done, and no replica has executed it")
         }
         for key in subjects {
             switch LinearizabilityChecker.check(history.observed(key)) {

@@ -306,7 +306,7 @@ extension World {
             client.operations[id]?.wasLost = true
             if options.plant == .lostTakenForNotSent { outcome = .notSent }
         }
-        if trace != nil { note(at: client.name, "#\(id) hears \(Self.describe(outcome))") }
+        if trace != nil { note(at: client.name, "#\(id) receives \(Self.describe(outcome))") }
         try advance(id, client) { [time = self.time] call, state in call.heard(outcome, &state, now: time) }
     }
 
@@ -394,7 +394,7 @@ extension World {
         case .failed:
             report.failed += 1
             if history.operations[id].isExecuted {
-                try violate("write #\(id) was executed, and its client hears that nothing was done")
+                try violate("write #\(id) was executed, and its client is told that nothing was done")
             }
         }
     }
@@ -404,7 +404,7 @@ extension World {
         guard !history.operations[id].mayBeLost else { return }
         guard let executed = history.operations[id].executed else { return promised[id] = answer }
         if executed.outcome != answer {
-            try violate("write #\(id) was executed as \(executed.outcome), and its client hears \(answer)")
+            try violate("write #\(id) was executed as \(executed.outcome), and its client receives \(answer)")
         }
     }
 
@@ -415,7 +415,7 @@ extension World {
             case .failed(let error): "\(error.code): \(error.message)"
             case .value, .written, .transacted, .page, .sessions: "the answer"
             }
-        case .notSent: "that nobody is there"
+        case .notSent: "a connection failure"
         case .lost: "nothing"
         }
     }

@@ -227,7 +227,7 @@ extension World {
         if let fate = nodes[node].desks.handOvers.asked(for: shard, request, now: now) {
             return refuse(request, error(fate, of: shard.shard, node))
         }
-        note(node, "lets whoever asks for \(shard) wait")
+        note(node, "queues requests for \(shard)")
         guard alarm == nil else { return }
         after(HandOvers<Request>.patience, on: node) { $0.tellLateWaiters(node) }
     }

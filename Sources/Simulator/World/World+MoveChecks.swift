@@ -57,7 +57,7 @@ extension World {
 
     private mutating func checkOutage(_ shard: ShardEpoch, keys: UInt64) throws {
         guard options.scenario == .longCopy, let since = frozenAt[shard] else { return }
-        let sentence = "nobody served \(shard), of \(keys) keys, for \(now - since) ms"
+        let sentence = "no group served \(shard), of \(keys) keys, for \(now - since) ms"
         note(nil, sentence)
         if now - since > Self.outageMax { try violate("\(sentence), though nothing fails") }
         lastOutage = since...now
@@ -256,7 +256,7 @@ extension World {
             // Empty ones are spares.
             let cursor = try view.cursor(family, lower: [], upper: nil, reverse: false, reading: .keys)
             if try cursor.next({ _, _ in true }) != nil {
-                try violate("family \(family) of \(nodes[node].name) is nobody's")
+                try violate("family \(family) of \(nodes[node].name) is orphaned")
             }
         }
         // A sweep comes every 5 s.

@@ -57,7 +57,7 @@ extension World {
             return
         }
         if let map = effects.map {
-            note(node, "hears of map \(map.number)")
+            note(node, "receives map \(map.number)")
             nodes[node].map = map
             nodes[node].desks.source.brake.leaving = map.leaving(nodes[node].group)
             handedOver(map, node)

@@ -28,7 +28,7 @@ extension World {
             return queue.schedule(.peerAnswer(call: id, stranger(question, to)), at: arrival)
         }
         guard nodes[to].isUp else {
-            return queue.schedule(.peerAnswer(call: id, .failure(PeerFailure("nobody listens"))), at: arrival)
+            return queue.schedule(.peerAnswer(call: id, .failure(PeerFailure("connection refused"))), at: arrival)
         }
         queue.schedule(.peerQuestion(call: id, to: to, life: nodes[to].life, question), at: arrival)
     }

@@ -66,7 +66,7 @@ extension World {
                 guard
                     let page = try reader.changes(of: shard, after: index, bytesMax: world.knobs.changesBytesMax)
                 else {
-                    let error = KvError(.failedPrecondition, "\(shard) is not on the move")
+                    let error = KvError(.failedPrecondition, "\(shard) is not migrating")
                     return try then(&world, .failure(PeerFailure(error)))
                 }
                 world.nodes[node].desks.source.brake.renew(shard.shard, now: world.now)
@@ -268,7 +268,7 @@ extension World {
         guard let moving = try reader.copy(of: shard, missing: shell.driver.waitsFor) else {
             let waiting = nodes[node].desks.waiting.removeValue(forKey: id) ?? []
             nodes[node].desks.exports.failed(id)
-            let error = KvError(.failedPrecondition, "\(shard) is not on the move")
+            let error = KvError(.failedPrecondition, "\(shard) is not migrating")
             for then in waiting { try then(&self, .failure(PeerFailure(error))) }
             return
         }

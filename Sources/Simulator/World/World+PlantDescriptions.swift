@@ -38,7 +38,7 @@ extension World.Plant: PlantedBug {
                 "a client treats a timeout as a request that was never sent", "jetcd 0.8.2",
                 ["nothing was done"])
         case .freezesFirst:
-            PlantDescription("a shard is frozen, and then copied", "decision 0027", ["nobody served"])
+            PlantDescription("a shard is frozen, and then copied", "decision 0027", ["no group served"])
         case .ownCommandsWait:
             PlantDescription(
                 "client proposals starve internal commands, so a hot shard is never frozen",
@@ -64,11 +64,11 @@ extension World.Plant: PlantedBug {
         case .collectsBeforeActivation:
             PlantDescription(
                 "the source deletes its copy before activation", "NATS #7556",
-                ["which nobody has activated"])
+                ["which no group has activated"])
         case .unfreezesOnTimeout:
             PlantDescription(
                 "the source unfreezes a shard after a timeout", "redis #15629, valkey #2724",
-                ["nobody has rejected its move"])
+                ["no group has rejected its move"])
         case .leavesSessionsBehind:
             PlantDescription(
                 "session rows do not migrate with their shard", "RIFL (SOSP 2015), section 5",

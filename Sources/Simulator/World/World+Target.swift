@@ -298,7 +298,7 @@ extension World {
             let stale = try reader.staleStagedShards()
             let undecided = try reader.undecided()
             if !stale.isEmpty || !undecided.isEmpty {
-                world.note(node, "sweeps \(stale), and has yet to hear of \(undecided)")
+                world.note(node, "sweeps \(stale), and awaits decisions on \(undecided)")
             }
             for shard in desk.removable(stale) {
                 guard let staged = try shell.layout.staged(StagedShard.name(shard), in: view) else { continue }
