@@ -6,7 +6,7 @@ public import RaftLog
 /// The state row that holds a Raft group's active version. A group without the row is at version 2.
 extension ClusterVersion {
     private static let stateKey: [UInt8] = Array("version".utf8)
-    private static let metaKey: [UInt8] = [GroupLayout.statePrefix] + stateKey
+    package static let metaKey: [UInt8] = [GroupLayout.statePrefix] + stateKey
 
     /// The active version of a snapshot.
     public init(of header: SnapshotHeader) throws(EngineError) {

@@ -91,6 +91,7 @@ extension World {
             let layout = try FamilyTable(engine: nodes[node].engine).layout(of: record.gid)
             var batch = WriteBatch()
             if founds { record.write(to: layout, in: &batch) } else { record.writeAlone(to: layout, in: &batch) }
+            if founds { writeInitialVersion(to: layout, in: &batch) }
             try nodes[node].engine.write(batch, durability: .synced)
         case .recordCluster(let id):
             if id != groups[.controller].identity {

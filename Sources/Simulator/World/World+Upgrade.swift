@@ -1,3 +1,4 @@
+internal import Bytes
 internal import Engines
 internal import Keyspace
 internal import RaftLog
@@ -10,9 +11,17 @@ internal import Sharding
 extension World {
     private static let requestTimeout: UInt64 = 1_000
 
+    /// The version at which groups bootstrap. One seed in four stays at version 2, like a cluster that is never finalized.
+    var initialVersion: ClusterVersion { options.upgrades || options.seed % 4 == 0 ? .v2 : .newest }
+
+    func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {
+        guard initialVersion > .v2 else { return }
+        batch.put(layout.meta, key: ClusterVersion.metaKey, value: bigEndianBytes(UInt64(initialVersion.rawValue)))
+    }
+
     /// Picks the build for a process that starts. Rollbacks become rarer over time.
     mutating func chooseBuild(_ node: Int) {
-        guard options.upgrades else { return }
+        guard options.upgrades else { return nodes[node].directory.prepared = initialVersion }
         let canRollBack: Bool = nodes[node].directory.prepared == .v2 && !isHealed
         let isOld: Bool = canRollBack && chance(now < 1_000 ? 80 : now < 3_000 ? 40 : 15)
         if isOld, nodes[node].life > 0, nodes[node].build == .newest { report.rollbacks += 1 }
@@ -91,7 +100,7 @@ extension World {
     // MARK: - Observation
 
     func activeVersion(_ node: Int) throws -> ClusterVersion {
-        guard options.upgrades, let layout = nodes[node].layout else { return .v2 }
+        guard options.upgrades, let layout = nodes[node].layout else { return initialVersion }
         let view: any ReadSnapshot = try nodes[node].disk.observed()
         defer { view.close() }
         return try ClusterVersion(of: layout, in: view)
