@@ -53,8 +53,10 @@ struct Driving: Sendable {
     mutating func takeGathered(now: Milliseconds) {
         let leads = driver.core.isLeader
         inputs.removeAll(keepingCapacity: true)
-        proposals.take(
-            done: leads ? driver.core.commit : nil, begun: driver.core.lastPosition.index, now: now, into: &inputs)
+        if !driver.awaitsClocks(now: now) {
+            proposals.take(
+                done: leads ? driver.core.commit : nil, begun: driver.core.lastPosition.index, now: now, into: &inputs)
+        }
         reads.take(
             done: leads ? driver.core.confirmedReadRound : nil, begun: driver.core.readRound, now: now, into: &inputs)
     }

@@ -1,5 +1,5 @@
 internal import Engines
-internal import RaftLog
+package import RaftLog
 internal import Synchronization
 
 /// Rounds of the driver, on the thread of whoever has the turn.
@@ -43,6 +43,9 @@ extension ReplicaHost: HostedGroup {
 
     var nextTick: Milliseconds { tickIsDue.load(ordering: .relaxed) }
 
+    /// The group's time, extrapolated from this replica's last round as leader.
+    package var time: GroupTime? { publishedTime.withLock { $0 }?.advanced(to: HostClock.monotonic()) }
+
     func tick() -> Bool { post(.tick) }
 
     private func round(_ driving: inout Driving) {
@@ -67,6 +70,8 @@ extension ReplicaHost: HostedGroup {
             // Most of what many connections bring, each for itself.
             return
         }
+        // Before reads are answered, which judge expiry by it.
+        if let time = driving.driver.time(now: now) { publishedTime.withLock { $0 = time } }
         repeat {
             let effects = driving.driver.effects(now: now)
             carryOut(effects, driving.driver.core)

@@ -143,6 +143,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     private let isStopped = Mutex(false)
     let waiters = Mutex<WaiterTable>(WaiterTable())
     let published: Mutex<ReplicaStatus>
+    let publishedTime: Mutex<GroupTime?> = Mutex(nil)
     /// The last snapshot that was made for each member.
     let exported = Mutex(Exported())
 

@@ -30,6 +30,16 @@ extension RaftCore {
         confirmReads()
     }
 
+    /// Starts a round without reads. Its responses are known to be newer than this moment.
+    mutating func startClockRound() {
+        if reads.isEmpty { confirmedReadRound = readRound + 1 }
+        readRound += 1
+        for peer in followers {
+            guard let follower = progress[peer] else { continue }
+            send(.heartbeat(commit: commitKnown(to: follower), round: readRound), to: peer)
+        }
+    }
+
     mutating func confirmReads() {
         guard !reads.isEmpty else { return }
         let confirmed = membership.reachedByQuorum(of: membership.voters) {

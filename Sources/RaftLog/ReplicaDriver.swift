@@ -25,6 +25,8 @@ public struct ReplicaDriver: Sendable {
         public var applyBytesMax = 1 << 20
         /// New entries of the log in one write request, in bytes (one entry always fits).
         public var logBytesMax = 1 << 20
+        /// Set it for commands that need bounds on true time. The leader then measures its peers' clocks every second.
+        package var timing: ProposalTiming?
 
         public init() {}
     }
@@ -66,11 +68,11 @@ public struct ReplicaDriver: Sendable {
     public let incarnation: Incarnation
     private let configuration: Configuration
     public private(set) var core: RaftCore
-    private var clock = GroupClock()
+    private var clock: GroupClock
     /// What the wall clock showed last.
     private var wall: Milliseconds = 0
-    /// How far this machine's wall clock is ahead of the one that this replica shows the others, in milliseconds.
-    public var clockAhead: Int64 { clock.own.ahead }
+    /// The size of a forward jump of this machine's wall clock, in milliseconds. It is reported for 10 s.
+    public var clockAhead: Int64 { clock.steady.ahead }
     private var serial: UInt64 = 0
     private var pending: [PendingWrite] = []
     /// The number of write requests that have not completed.
@@ -120,12 +122,13 @@ public struct ReplicaDriver: Sendable {
             id: id, configuration: configuration.core, hardState: state.hardState, base: state.base,
             stored: state.stored, unapplied: state.unapplied, applied: state.applied.index,
             membership: state.membership, seed: seed, now: now, incarnation: incarnation)
+        clock = GroupClock(process: seed, electionTimeout: configuration.core.electionTimeout)
         disk = DiskWatch(electionTimeout: configuration.core.electionTimeout)
         nextToApply = state.applied.index + 1
         visible = state.applied.index
         lastIssuedEntry = core.lastPosition.index
-        clock.saw(state.logTime, now: now)
-        for entry in state.unapplied { clock.saw(entry.stamp, now: now) }
+        clock.saw(state.logTime, term: 0, now: now)
+        for entry in state.unapplied { clock.saw(entry.stamp, term: entry.term, now: now) }
     }
 
     // MARK: - Inputs
@@ -162,7 +165,7 @@ public struct ReplicaDriver: Sendable {
     /// What the machine's wall clock shows, in Unix milliseconds. Call it at least as often as `tick`.
     public mutating func observe(wall: Milliseconds, now: Milliseconds) {
         self.wall = wall
-        clock.own.observe(wall: wall, now: now)
+        clock.observe(wall: wall, now: now)
     }
 
     /// A message from the network. One that was meant for an earlier life of this replica, or an answer from
@@ -175,9 +178,9 @@ public struct ReplicaDriver: Sendable {
             if let known = core.membership[message.from], known.incarnation != message.fromIncarnation, !isAnyLife {
                 return
             }
-            if message.clock > 0 { clock.heard(message.from, message.clock, now: now) }
+            if message.clock > 0 { clock.record(message, now: now) }
         case .append(_, let entries, _):
-            for entry in entries { clock.saw(entry.stamp, now: now) }
+            for entry in entries { clock.saw(entry.stamp, term: entry.term, now: now) }
         // A candidate may be newer than the membership that is applied here, also as a life of a known member: its log says
         // whether it is, and it may be the only one who can lead.
         case .heartbeat, .timeoutNow, .requestVote: break
@@ -195,8 +198,25 @@ public struct ReplicaDriver: Sendable {
         _ payload: [UInt8], token: UInt64?, isUrgent: Bool = false, now: Milliseconds
     ) -> Result<LogPosition, RaftCore.RefusalError> {
         let isTrusting = configuration.core.plant == .trustsOwnClock
-        let stamp = isTrusting ? wall : clock.stamp(core.membership.voters, own: id, now: now)
-        return propose(payload, token: token, isUrgent: isUrgent, stamp: stamp)
+        let time: GroupTime? = time(now: now)
+        var payload: [UInt8] = payload
+        if core.isLeader, let timing = configuration.timing {
+            guard let timed = timing(payload, time) else { return .failure(RaftCore.RefusalError(.busy)) }
+            payload = timed
+        }
+        let result = propose(payload, token: token, isUrgent: isUrgent, stamp: isTrusting ? wall : time?.stamp ?? 0)
+        if case .success = result, let time { clock.stamped(time, term: core.term) }
+        return result
+    }
+
+    /// Returns `nil` unless this replica leads and has recent clock readings of a quorum.
+    package mutating func time(now: Milliseconds) -> GroupTime? {
+        core.isLeader ? clock.time(core.membership.voters, own: id, now: now) : nil
+    }
+
+    /// Whether proposals should wait for clock readings. The wait ends after one round trip, or with the leadership.
+    package mutating func awaitsClocks(now: Milliseconds) -> Bool {
+        core.isLeader && configuration.timing != nil && time(now: now)?.latest == nil
     }
 
     /// Proposes a command with a stamp of the caller's.
@@ -325,7 +345,7 @@ public struct ReplicaDriver: Sendable {
             return
         }
         proceed()
-        clock.saw(accepted.header.applied.logTime, now: now)
+        clock.saw(accepted.header.applied.logTime, term: position.term, now: now)
         install = accepted
         nextToApply = core.applied + 1
         lastIssuedEntry = max(lastIssuedEntry, core.applied)
@@ -354,6 +374,10 @@ public struct ReplicaDriver: Sendable {
 
     public mutating func effects(now: Milliseconds) -> Effects {
         core.flush()
+        if core.isLeader, configuration.timing != nil {
+            if clock.needsProbe(term: core.term, now: now) { core.startClockRound() }
+            clock.noteRound(core.readRound, term: core.term, now: now)
+        }
         var effects = Effects()
         var output = core.takeOutput()
         swap(&effects.messages, &output.messages)
@@ -545,7 +569,7 @@ public struct ReplicaDriver: Sendable {
         for index in messages.indices {
             messages[index].fromIncarnation = incarnation
             // A clock makes it a version-2 message. Release cada8d8 refuses those, so it never gets entries that it would skip.
-            messages[index].clock = clock.own.time(core.now)
+            messages[index].clock = clock.ownTime(core.now)
             if let member = core.membership[messages[index].to], messages[index].isFirstWord {
                 messages[index].toIncarnation = member.incarnation
             }

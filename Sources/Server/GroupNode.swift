@@ -77,6 +77,7 @@ public final class GroupNode: Sendable {
                 }
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
+                    tasks.addTask { await node.trimPaddedExpiries() }
                     await mover.run()
                 }
             }

@@ -222,6 +222,7 @@ public enum GroupCommand: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "group command")
         if encoded.first == Self.versioned { _ = try reader.byte() }
+        if encoded.first == TimeBounds.tag { _ = try TimeBounds(from: &reader) }
         func epoch(_ reader: inout ByteReader) throws(CodingError) -> ShardEpoch {
             ShardEpoch(shard: ShardID(clamping: try reader.varint()), epoch: try reader.varint())
         }

@@ -43,7 +43,7 @@ extension GroupMachine {
         let family = if let mapped = context.families[name] { mapped } else { try context.mapFamily(name) }
         return .success(
             Place(
-                shard: shard, family: family, index: index, now: groupTime(in: context).addingClamped(record.timeShift),
+                shard: shard, family: family, index: index, now: record.time(atLogTime: groupTime(in: context)),
                 version: isVersioned ? record.version(at: index) : 0))
     }
 
@@ -125,7 +125,7 @@ extension GroupMachine {
     /// Writes what a key has from now on, or deletes it (`nil`), together with the row that tells when it ends.
     ///
     /// - Parameter stored: the key's row, if it has one; it needn't be known where nothing ends.
-    private mutating func store(
+    mutating func store(
         _ key: [UInt8], _ record: KeyRecord?, over stored: [UInt8]?, of shard: ShardID, in family: FamilyID,
         at index: LogIndex, _ context: inout ApplyContext
     ) throws(EngineError) {
@@ -181,6 +181,9 @@ extension GroupMachine {
         let (shard, family, index, now) = (place.shard, place.family, place.index, place.now)
         var transaction = transaction
         if plant == .ignoresGuards { transaction.guards = [] }
+        if version >= .v3 {
+            transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: now)
+        }
         var run = TransactionRun(now: now, version: place.version)
         let end = try run.run(transaction, on: Stored(family: family, context: context))
         var isCarriedOut = false
@@ -189,6 +192,7 @@ extension GroupMachine {
         case .nothing where plant != .keepsHalf: break
         case .nothing, .done:
             isCarriedOut = true
+            try recordPadding(of: transaction, run, at: place, &context)
             for name in run.order {
                 guard let key = run.keys[name], key.isChanged, key.isStored || key.record != nil else { continue }
                 try setEnd(

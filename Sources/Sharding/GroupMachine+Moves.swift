@@ -274,6 +274,10 @@ extension GroupMachine {
         // wrong must not carry that into all that is here.
         let now = groupTime(in: context)
         if activation.logTime > now, plant != .forgetsTimeShift { record.timeShift = activation.logTime - now }
+        if version >= .v3, plant != .forgetsTimeShift {
+            record.startClock(at: activation.logTime, logTime: now, timeBounds)
+        }
+        try findPadding(in: shard.shard, &context)
         // Whoever has read a key there must see here that it was written since.
         if activation.version > index, plant != .versionsStartAnew { record.versionShift = activation.version - index }
         setRecord(shard.shard, record)

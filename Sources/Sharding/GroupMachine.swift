@@ -48,6 +48,14 @@ public struct GroupMachine: StateMachine {
     var hasEnds: [ShardID: Bool] = [:]
     /// The entry that is applied gives its keys versions.
     private(set) var isVersioned = false
+    /// The bounds that the current entry carries.
+    private(set) var timeBounds: TimeBounds?
+    /// The active cluster version.
+    package internal(set) var version: ClusterVersion = .v2
+    /// Caches the row `PaddedExpiry.flagKey`.
+    var hasPadding: Bool = false
+    /// Reports each shortened expiry to the simulator's model, since no reply does.
+    package var observeTrim: (@Sendable (LogIndex, _ key: [UInt8], _ expiry: Milliseconds) -> Void)?
 
     /// A known defect that is put back, for the simulator to find.
     package var plant: Plant?
@@ -97,9 +105,12 @@ public struct GroupMachine: StateMachine {
     public init() {}
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
-        let plant = plant
+        let (plant, observeTrim) = (plant, observeTrim)
         self = GroupMachine()
         self.plant = plant
+        self.observeTrim = observeTrim
+        version = try ClusterVersion(in: context)
+        hasPadding = try context.stateRow(PaddedExpiry.flagKey) != nil
         shards = [:]
         shardCount = try context.stateRow(Self.shardCountKey)
             .flatMap { row in row.withUnsafeBytes { bigEndianNumber($0) } }.map { Int(clamping: $0) }
@@ -115,7 +126,8 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> GroupReply {
-        isVersioned = entry.payload.first == GroupCommand.versioned
+        timeBounds = version >= .v3 ? TimeBounds(prefixOf: entry.payload) : nil
+        isVersioned = entry.payload.first == GroupCommand.versioned || timeBounds != nil
         if let put = PlainPut(encoded: entry.payload) {
             return try entry.payload.withUnsafeBufferPointer { (command) throws(EngineError) in
                 let (key, value) = (Borrowed(rebasing: command[put.key]), Borrowed(rebasing: command[put.value]))
@@ -147,6 +159,7 @@ public struct GroupMachine: StateMachine {
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
             let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
+            try trimPadding(in: served, at: entry.index, &context)
             // Another one comes first each time, so that none takes all there is.
             let first = served.isEmpty ? 0 : Int(entry.index % UInt64(served.count))
             for shard in served[first...] + served[..<first] {
@@ -160,16 +173,22 @@ public struct GroupMachine: StateMachine {
         case .adopt(let shard, let count): return adopt(shard, shardCount: count, in: &context)
         case .prepare(let shard, let target): return try prepare(shard, to: target, in: &context)
         case .freeze(let shard, let target): return freeze(shard, to: target, in: &context)
-        case .unfreeze(let shard): return unfreeze(shard, in: &context)
+        case .unfreeze(let shard):
+            try findPadding(in: shard.shard, &context)
+            return unfreeze(shard, in: &context)
         case .collect(let shard): return collect(shard, in: &context)
         case .expect(let shard): return try expect(shard, in: &context)
         case .activate(let shard, let activation):
             return try activate(shard, activation, at: entry.index, in: &context)
         case .reject(let shard): return try reject(shard, in: &context)
         case .abandon(let shard): return abandon(shard, in: &context)
-        case .thaw(let shard): return thaw(shard, in: &context)
+        case .thaw(let shard):
+            try findPadding(in: shard.shard, &context)
+            return thaw(shard, in: &context)
         case .activateVersion(let activation):
-            return try activation.apply(in: &context) ? .stepped : .outOfStep("a member is not prepared")
+            guard try activation.apply(in: &context) else { return .outOfStep("a member is not prepared") }
+            try upgradeRecords(in: context)
+            return .stepped
         }
     }
 
@@ -514,7 +533,7 @@ public struct GroupMachine: StateMachine {
 
     /// A shard's time: the log's, or ahead of it, if it came from a group whose log time was.
     func time(of shard: ShardID, in context: ApplyContext) -> Milliseconds {
-        groupTime(in: context).addingClamped(shards[shard]?.timeShift ?? 0)
+        shards[shard]?.time(atLogTime: groupTime(in: context)) ?? groupTime(in: context)
     }
 
     func groupTime(in context: ApplyContext) -> Milliseconds { max(context.logTime, timeFloor) }

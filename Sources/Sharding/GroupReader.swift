@@ -27,7 +27,7 @@ public struct GroupReader {
         }
     }
 
-    private func stateRow(_ key: [UInt8]) throws(EngineError) -> [UInt8]? {
+    func stateRow(_ key: [UInt8]) throws(EngineError) -> [UInt8]? {
         try view.get(layout.meta, key: [GroupLayout.statePrefix] + key)
     }
 
@@ -141,7 +141,8 @@ public struct GroupReader {
 
     /// The shard's time: the group's, and what the shard is ahead of it.
     public func time(of shard: ShardID) throws(EngineError) -> Milliseconds {
-        try logTime().addingClamped(try record(shard)?.timeShift ?? 0)
+        let logTime: Milliseconds = try logTime()
+        return try record(shard)?.time(atLogTime: logTime) ?? logTime
     }
 
     public func applied() throws(EngineError) -> AppliedState { try layout.applied(in: view) }
@@ -449,7 +450,7 @@ public struct GroupReader {
     public func isDue(_ shard: ShardID, clock: Milliseconds?) throws(EngineError) -> Bool {
         let now: Milliseconds
         if let clock {
-            now = clock.addingClamped(try record(shard)?.timeShift ?? 0)
+            now = try record(shard)?.time(atLogTime: clock) ?? clock
         } else {
             now = try time(of: shard)
         }

@@ -22,6 +22,8 @@ public struct ShardRecord: Sendable, Equatable {
     public var sessions: Int = 0
     /// So far the shard's time is ahead of the log's: it came from a group whose log time was.
     public var timeShift: Milliseconds = 0
+    /// Replaces `timeShift` from cluster version 3 on.
+    var clock: ShardClock?
     /// So far the versions of the shard's keys are ahead of the log's entries: it came from a group whose log was longer.
     public var versionShift: UInt64 = 0
     /// While the shard is being copied to another group, and frozen for that.
@@ -93,16 +95,18 @@ public struct ShardRecord: Sendable, Equatable {
     private static let shiftedFlag: UInt8 = 0x10
     private static let trackedFlag: UInt8 = 0x20
     private static let versionedFlag: UInt8 = 0x40
-    private static let flags = shiftedFlag | trackedFlag | versionedFlag
+    private static let clockFlag: UInt8 = 0x80
+    private static let flags = clockFlag | shiftedFlag | trackedFlag | versionedFlag
 
     /// What a key has from an entry of this group's log on.
     func version(at index: LogIndex) -> UInt64 { index.addingClamped(versionShift) }
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
+        let clockBit: UInt8 = clock == nil ? 0 : Self.clockFlag
         let flags =
             (timeShift > 0 ? Self.shiftedFlag : 0) | (tracking == nil ? 0 : Self.trackedFlag)
-            | (versionShift > 0 ? Self.versionedFlag : 0)
+            | (versionShift > 0 ? Self.versionedFlag : 0) | clockBit
         switch state {
         case .serving: writer.byte(1 | flags)
         case .frozen(let target, let moveEpoch):
@@ -116,6 +120,7 @@ public struct ShardRecord: Sendable, Equatable {
         writer.varint(sessions)
         if timeShift > 0 { writer.varint(timeShift) }
         if versionShift > 0 { writer.varint(versionShift) }
+        clock?.encode(to: &writer)
         tracking?.encode(to: &writer)
         return writer.bytes
     }
@@ -134,6 +139,7 @@ public struct ShardRecord: Sendable, Equatable {
         sessions = Int(clamping: try reader.varint())
         if tag & Self.shiftedFlag != 0 { timeShift = try reader.varint() }
         if tag & Self.versionedFlag != 0 { versionShift = try reader.varint() }
+        if tag & Self.clockFlag != 0 { clock = try ShardClock(from: &reader) }
         if tag & Self.trackedFlag != 0 { tracking = try ShardTracking(from: &reader) }
         try reader.finish()
     }
@@ -207,6 +213,8 @@ public enum ShardRows {
     public static let sessionEnd: UInt8 = 0x02
     /// End (8 bytes, big-endian), user key -> nothing: which keys end first.
     public static let keyEnd: UInt8 = 0x03
+    /// User key -> `PaddedExpiry`.
+    public static let padding: UInt8 = 0x04
     /// User key -> record.
     public static let user: UInt8 = 0x10
 

@@ -14,6 +14,7 @@ import damage_checks  # noqa: F401
 import dashboard_checks  # noqa: F401
 import docs_checks  # noqa: F401
 import engine_checks  # noqa: F401
+import expiry_checks  # noqa: F401
 import format_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import interrupted_checks  # noqa: F401

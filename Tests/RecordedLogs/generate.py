@@ -118,6 +118,12 @@ def group_log(version):
         write()
     if version >= 2:
         log.append((11, 0, token()))
+    if version >= 3:
+        def bounds(width):
+            return encode(22, now(), now() + width, struct.pack("<Q", 1), len(log) * STEP)
+
+        log.append((bounds(60_000), 17, 0, 0, 0, 1, "padded", 1, "x", 0, 2, 450))
+        log.append((bounds(0), 9))
     return log + [(9,)] * 20
 
 

@@ -53,6 +53,7 @@ final class ShardCheck {
         case ShardRows.keyEnd where key.count > 9:
             keyEnds.add(
                 key: UnsafeRawBufferPointer(rebasing: key[9...]), value: UnsafeRawBufferPointer(rebasing: key[1..<9]))
+        case ShardRows.padding where key.count > 1: break
         case ShardRows.session where key.count == 17:
             guard let row = try? SessionRow(encoded: Array(value)) else {
                 return wrong(key, "a session row that can't be read")

@@ -221,7 +221,7 @@ extension GroupFront {
         }
         switch try reader.read(transaction, shardCount: count) {
         case .failure(let refusal): refuse(refusal, finish)
-        case .success(let outcome):
+        case .success(var outcome):
             var shard: ShardID { Slot.shard(of: transaction.steps[0].key, shardCount: count) }
             let next = outcome.answers.lazy.compactMap { answer in
                 if case .value(_, let end, _) = answer { end } else { nil }
@@ -235,7 +235,8 @@ extension GroupFront {
                 return afterTimeHasPassed { _ = self.answer(transaction, $0, isLast: true, finish) }
             }
             // What is left of a key's life gets less also while the log has no entries.
-            finish(.success(KvOutcome(outcome.answers, time: max(outcome.time, min(clock, next - 1)))))
+            outcome.time = max(outcome.time, min(node.host?.time?.reportedTime(shardTime: clock) ?? clock, next - 1))
+            finish(.success(outcome))
         }
     }
 }

@@ -181,9 +181,9 @@ final class GroupFront: KvHandler {
         logClock.pass(host) { host.read(read) }
     }
 
-    /// A shard's time by this node's clock, which goes on while the log has no entries.
+    /// A shard's time by the group's clock, which goes on while the log has no entries.
     func clock(of shard: ShardID, _ reader: GroupReader) throws(EngineError) -> Milliseconds {
-        HostClock.wall().addingClamped(try reader.record(shard)?.timeShift ?? 0)
+        try reader.time(of: shard, at: node.host?.time)
     }
 
     /// Some key has ended by the clock, and not by the log.

@@ -140,7 +140,7 @@ final class ShardMover: Sendable {
             let refusal = try await node.fetchSnapshot(from: address, cluster: node.clusterID, term: term)
             return refusal.map { .failed(.init($0)) } ?? .done
         case .sessions(let isBehind):
-            return .sessionIsDue(try await isSessionDue(by: isBehind ? nil : HostClock.wall()))
+            return .sessionIsDue(try await isSessionDue(by: isBehind ? nil : node.host?.time?.stamp))
         case .sweep: return .undecided(await target.sweep())
         }
     }

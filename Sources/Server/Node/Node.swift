@@ -39,6 +39,8 @@ final class Node<Machine: StateMachine>: Sendable {
     private let end: (stream: AsyncStream<Never>, continuation: AsyncStream<Never>.Continuation) =
         AsyncStream.makeStream()
 
+    private let cachedVersion: CachedVersion = CachedVersion()
+
     private struct State {
         var core: NodeCore
         var loop: NodeLoop?
@@ -46,7 +48,6 @@ final class Node<Machine: StateMachine>: Sendable {
         var failure: NodeFailure?
         var httpAddress = ""
         var respAddress = ""
-        var isAtNewestVersion: Bool = false
         var followers: [UInt64: @Sendable () -> Void] = [:]
         var lastFollower: UInt64 = 0
         /// Whoever waits for what `core` may do next: the start, or the end.
@@ -138,8 +139,8 @@ final class Node<Machine: StateMachine>: Sendable {
     }
     /// Caches `activeVersion()`, which never decreases.
     var isAtNewestVersion: Bool {
-        get { state.withLock { $0.isAtNewestVersion } }
-        set { state.withLock { $0.isAtNewestVersion = newValue } }
+        get { cachedVersion.isNewest.load(ordering: .relaxed) }
+        set { cachedVersion.isNewest.store(newValue, ordering: .relaxed) }
     }
 
     /// Set when the replica has stopped for good.
@@ -272,6 +273,12 @@ final class Node<Machine: StateMachine>: Sendable {
         var configuration = ReplicaHost<Machine>.Configuration(staging: directory.staging)
         configuration.driver.retainedEntries = options.retainedEntries
         configuration.driver.core.isThrifty = !options.isController
+        if !options.isController {
+            configuration.driver.timing = { [cachedVersion] payload, time in
+                GroupCommand.timed(
+                    payload, at: time, version: cachedVersion.isNewest.load(ordering: .relaxed) ? .newest : .v2)
+            }
+        }
         configuration.clientLoop = links.loop
         // A controller has no shards, each of which would want a family.
         let loop = try NodeLoop(engine: engine, families: families, spareFamilies: options.isController ? 2 : 4)
@@ -383,7 +390,7 @@ final class Node<Machine: StateMachine>: Sendable {
                     """
                 )
             } else {
-                log.info("this machine's clock is back to normal")
+                log.info("this machine's clock runs steadily again")
             }
         case .failed(let error):
             log.critical("the replica has stopped: \(error)")
@@ -524,4 +531,9 @@ extension RaftCore.Resignation {
         case .isRemoved: "it was removed from the group"
         }
     }
+}
+
+/// Shared with the Raft driver, which must not take the node's lock.
+private final class CachedVersion: Sendable {
+    let isNewest: Atomic<Bool> = Atomic(false)
 }

@@ -18,6 +18,8 @@ struct ClusterHistory {
         var key: Int?
         var client: Int
         var call: ObservedOperation.Call
+        /// The call with its expiries as the shard adjusted them.
+        var effectiveCall: ObservedOperation.Call?
         var began: UInt64
         var ended: UInt64 = .max
         /// In virtual milliseconds; the others only say what came first.
@@ -74,7 +76,8 @@ struct ClusterHistory {
                 outcome = .transacted(answers, time: time, isCarriedOut: isCarriedOut)
             }
             return ObservedOperation(
-                id, operation.call, began: operation.began, ended: ended, outcome, hint: operation.executed?.at ?? .max)
+                id, operation.effectiveCall ?? operation.call, began: operation.began, ended: ended, outcome,
+                hint: operation.executed?.at ?? .max)
         }
     }
 

@@ -58,6 +58,8 @@ struct ClusterModel {
         return held.value
     }
 
+    mutating func setExpiry(of key: [UInt8], to expiry: UInt64) { values[key]?.end = expiry }
+
     enum Finding {
         case nothing
         /// The write with this stamp has happened now.

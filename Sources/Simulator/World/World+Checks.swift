@@ -224,6 +224,7 @@ extension World {
     ) throws {
         switch reply {
         case .group(let reply):
+            let entry: Entry = try checkExpiry(entry, reply, node)
             switch model.apply(entry, reply, of: group) {
             case .nothing: return
             case .repeated: report.repeats += 1

@@ -351,8 +351,14 @@ extension World {
         case .failure(let refusal): refuse(request, refusal, node)
         case .success(var outcome):
             try checkRead(transaction.steps[0].key, reader, node)
+            if try isOverdue(outcome, in: shard(of: request), reader, node) {
+                return propose(GroupCommand.passTime.encoded, on: node) { world, _ in
+                    world.wait(request, .read, on: node)
+                }
+            }
             // Said where nothing ends too: who observes all of it can then tell that nothing went too early.
             outcome.time = try reader.time(of: shard(of: request))
+            try checkExpiry(of: transaction, outcome, in: shard(of: request), node)
             reply(.keys(KvResponse(id: 0, .transacted(outcome))), to: request)
         }
     }

@@ -14,6 +14,7 @@ extension World {
         switch Int.random(in: 0..<22, using: &random) {
         case 0, 1: try crash(node, powerFails: true)
         case 2, 3: try crash(node, powerFails: false)
+        case 4 where chance(20): pauseGroup(of: node)
         case 4:
             let pause = UInt64.random(in: 50...(chance(20) ? 4_000 : 1_500), using: &random)
             note(node, "pause \(pause) ms")

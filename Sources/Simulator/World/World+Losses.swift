@@ -113,6 +113,8 @@ extension World {
         let arriving = map.moves.filter { $0.move.to == gid }.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }
         model.lose(gid, arriving: arriving)
         (groups[gid].knowledge, groups[gid].ailing) = (GroupKnowledge(), nil)
+        expiries.logTimes[gid] = nil
+        expiries.finalized.remove(gid)
         foundAnew(gid)
     }
 
@@ -121,6 +123,7 @@ extension World {
     ///
     /// - Parameter lost: writes that were executed since.
     mutating func noteSetback(of shard: ShardID, lost: [ClusterHistory.Stamp]) throws {
+        expiries.promises[shard] = nil
         guard knobs.losesData else {
             if !lost.isEmpty { try violate("shard \(shard) has lost \(lost.count) writes") }
             return

@@ -166,7 +166,8 @@ extension World {
         case .snapshot(_, let address, let term): try fetchSnapshot(from: address, term, on: node, hear)
         case .sessions(let isBehind):
             view(on: node, otherwise: { world, failure in try hear(&world, Self.answer(failure)) }) { world, reader in
-                try hear(&world, .sessionIsDue(try world.isSessionDue(reader, by: isBehind ? nil : world.wall(node))))
+                let time: Milliseconds? = world.nodes[node].shell?.driver.time(now: world.now)?.stamp
+                try hear(&world, .sessionIsDue(try world.isSessionDue(reader, by: isBehind ? nil : time)))
             }
         case .sweep: sweepStaged(node) { world, undecided in try hear(&world, .undecided(undecided)) }
         }

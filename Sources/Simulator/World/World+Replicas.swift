@@ -18,6 +18,7 @@ extension World {
     mutating func round(_ node: Int) throws {
         guard let shell = nodes[node].shell else { return }
         shell.isRoundScheduled = false
+        observeClocks(node, shell)
         let allowed = shell.driver.core.unappliedBytesAllowed
         let refusals = try shell.round(now: now, wall: wall(node), tickInterval: knobs.tickInterval) { effects in
             try carryOut(effects, shell, node)

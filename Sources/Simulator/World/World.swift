@@ -123,6 +123,7 @@ public struct World {
     var frozenValues: [ShardEpoch: [[UInt8]: [UInt8]]] = [:]
     /// The members of a target, by their index, when it activated a shard.
     var activatedBy: [ShardEpoch: LogIndex] = [:]
+    var expiries: ExpiryModel = ExpiryModel()
     var holds = HoldModel()
     var losses = TargetLosses()
     /// Every move that a map has had.

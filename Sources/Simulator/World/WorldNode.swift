@@ -24,6 +24,9 @@ final class WorldNode {
     var pausedUntil: UInt64 = 0
     /// How far its clock is ahead of the true time, in milliseconds.
     var clockOffset: Int64 = 0
+    /// When its clock counts as correct again.
+    var clockTrustedAt: UInt64 = 0
+    var probe: ReplicaProbe = ReplicaProbe()
     /// Until when there is no room on its disk.
     var fullUntil: UInt64 = 0
     var failsNextSync = false

@@ -1,0 +1,25 @@
+package import Engines
+package import Keyspace
+package import RaftLog
+
+/// Expiry between log entries. Log time stands still in an idle group, so readers extrapolate it from `GroupTime`.
+extension GroupReader {
+    /// The shard's time if the leader appended an entry now. A key that is due by it needs that entry before it is read.
+    package func time(of shard: ShardID, at time: GroupTime?) throws(EngineError) -> Milliseconds {
+        try record(shard)?.time(atLogTime: time?.stamp ?? 0) ?? 0
+    }
+
+    /// Whether a `passTime` entry would shorten padded expiries.
+    package func canTrimPadding(at time: GroupTime?) throws(EngineError) -> Bool {
+        guard TimeBounds(time)?.isNarrow == true else { return false }
+        return try stateRow(PaddedExpiry.flagKey) != nil
+    }
+}
+
+extension GroupTime {
+    /// The time from which a remaining TTL is reported, given the shard's. It leaves out the padding for network delay.
+    package func reportedTime(shardTime: Milliseconds) -> Milliseconds {
+        guard let bounds = TimeBounds(self), bounds.isNarrow else { return shardTime }
+        return max(shardTime, bounds.latest)
+    }
+}

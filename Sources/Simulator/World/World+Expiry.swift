@@ -1,0 +1,186 @@
+internal import Engines
+internal import Keyspace
+internal import RaftLog
+internal import Sharding
+internal import Synchronization
+
+/// What clients were promised about TTLs, in true time.
+struct ExpiryModel {
+    struct Promise {
+        var key: [UInt8]
+        /// In the shard's time.
+        var expiry: Milliseconds
+        var ttl: Milliseconds
+        var sentAt: UInt64
+        var executedAt: UInt64
+    }
+
+    var promises: [ShardID: [Promise]] = [:]
+    var logTimes: [GroupID: Milliseconds] = [:]
+    var finalized: Set<GroupID> = []
+    /// When a group last lacked a majority of correct clocks.
+    var lastUntrusted: [GroupID: UInt64] = [:]
+}
+
+/// Connects a replica's `Sendable` callbacks to the world.
+final class ReplicaProbe: Sendable {
+    let version: Mutex<ClusterVersion> = Mutex(.v2)
+    let trims: Mutex<[LogIndex: [(key: [UInt8], expiry: Milliseconds)]]> = Mutex([:])
+}
+
+/// Expiry as a node executes it, its faults, and its invariants.
+extension World {
+    /// A corrected clock counts as wrong for this long.
+    private static let correctionDelay: UInt64 = 10_000
+    /// Time for an election and for trimming padded expiries, after all faults have ended.
+    private static let latenessMax: UInt64 = 2_000
+
+    // MARK: - Nodes
+
+    /// Returns the driver's configuration for a group's replica that starts.
+    mutating func configureExpiry(_ machine: inout GroupMachine, on node: Int) -> ReplicaDriver.Configuration {
+        let probe: ReplicaProbe = ReplicaProbe()
+        nodes[node].probe = probe
+        machine.observeTrim = { index, key, expiry in
+            probe.trims.withLock { $0[index, default: []].append((key, expiry)) }
+        }
+        var configuration: ReplicaDriver.Configuration = knobs.driver
+        configuration.timing = { GroupCommand.timed($0, at: $1, version: probe.version.withLock { $0 }) }
+        after(250, on: node) { try $0.trimPadding(on: node) }
+        return configuration
+    }
+
+    /// Runs before each round of a replica.
+    mutating func observeClocks(_ node: Int, _ shell: ReplicaShell) {
+        guard shell.driver.core.isLeader, let replica = shell as? SimulatedReplica<GroupMachine> else { return }
+        nodes[node].probe.version.withLock { $0 = replica.machine.version }
+        let group: [Int] = groups[nodes[node].group].nodes
+        let voters: [ReplicaID] = shell.driver.core.membership.voters
+        for member in group where nodes[member].clockOffset != 0 {
+            nodes[member].clockTrustedAt = now + Self.correctionDelay
+        }
+        let wrong: Int = voters.count { nodes[group[Int($0.rawValue)]].clockTrustedAt > now }
+        if 2 * wrong >= voters.count { expiries.lastUntrusted[nodes[node].group] = now }
+    }
+
+    private mutating func trimPadding(on node: Int) throws {
+        guard !isEnding, let shell = nodes[node].shell else { return }
+        after(250, on: node) { try $0.trimPadding(on: node) }
+        guard let time = shell.driver.time(now: now) else { return }
+        let view: any ReadSnapshot = try nodes[node].disk.observed()
+        defer { view.close() }
+        guard try GroupReader(shell.layout, in: view).canTrimPadding(at: time) else { return }
+        propose(GroupCommand.passTime.encoded, on: node) { _, _ in }
+    }
+
+    /// Whether a read found a key that is due, so that log time must advance first.
+    func isOverdue(_ outcome: KvOutcome, in shard: ShardID, _ reader: GroupReader, _ node: Int) throws -> Bool {
+        let time: Milliseconds = try reader.time(of: shard, at: nodes[node].shell?.driver.time(now: now))
+        return !isEnding
+            && outcome.answers.contains { if case .value(_, let expiry?, _) = $0 { expiry <= time } else { false } }
+    }
+
+    // MARK: - Faults
+
+    /// Stops all nodes of a group at once, sometimes for longer than clock readings stay valid.
+    mutating func pauseGroup(of node: Int) {
+        let until: UInt64 = min(now + pick([300, 1_500, 5_500]), options.faultyTime)
+        note(node, "its whole group pauses until \(until)")
+        for member in groups[nodes[node].group].nodes {
+            nodes[member].pausedUntil = max(nodes[member].pausedUntil, until)
+        }
+    }
+
+    // MARK: - Invariants
+
+    /// Checks an entry that is applied for the first time. Returns it with the expiries that the shard really used.
+    mutating func checkExpiry(_ entry: Entry, _ reply: GroupReply, _ node: Int) throws -> Entry {
+        let gid: GroupID = nodes[node].group
+        let logTime: Milliseconds = max(expiries.logTimes[gid] ?? 0, entry.stamp)
+        expiries.logTimes[gid] = logTime
+        for trim in nodes[node].probe.trims.withLock({ $0.removeValue(forKey: entry.index) }) ?? [] {
+            noteTrim(of: trim.key, to: trim.expiry, by: gid)
+        }
+        let isFinalized: Bool = initialVersion >= .v3 || expiries.finalized.contains(gid)
+        switch (try? GroupCommand(encoded: entry.payload), reply) {
+        case (.activateVersion?, .stepped): expiries.finalized.insert(gid)
+        case (.freeze(let shard, _)?, .stepped), (.activate(let shard, _)?, .stepped):
+            dropVoidPromises(of: shard.shard, in: gid)
+            // Version 2 keeps no promise across a migration.
+            if !isFinalized { expiries.promises[shard.shard] = nil }
+        case (.transact(let logged, let session?)?, .transacted(let outcome)):
+            let shard: ShardID = Slot.shard(of: logged.steps[0].key, shardCount: knobs.shardCount)
+            guard let id = history.writes[ClusterHistory.Stamp(session)], !history.operations[id].isExecuted,
+                !model.mayServeOverruled(shard, at: gid)
+            else { break }
+            try checkNotEarly(shard, at: outcome.time, in: gid)
+            let bounds: TimeBounds = TimeBounds(prefixOf: entry.payload) ?? TimeBounds(exactly: logTime)
+            let effective: KvTransaction = isFinalized ? bounds.adjust(logged, at: outcome.time) : logged
+            notePromises(of: id, effective, outcome, in: shard)
+            history.operations[id].effectiveCall = ObservedOperation.Call(effective)
+            var adjusted: Entry = entry
+            adjusted.payload = GroupCommand.transact(effective, session).encoded
+            return adjusted
+        default: break
+        }
+        return entry
+    }
+
+    private mutating func notePromises(of id: Int, _ effective: KvTransaction, _ outcome: KvOutcome, in shard: ShardID)
+    {
+        guard outcome.isCarriedOut, case .transact(let requested) = history.operations[id].call else { return }
+        for (index, answer) in outcome.answers.enumerated() where answer.cameAbout {
+            let step: KeyStep = effective.steps[index]
+            if step.action.expiry != nil { expiries.promises[shard]?.removeAll { $0.key == step.key } }
+            guard case .lasts(let ttl)? = requested.steps[index].action.expiry,
+                case .lasts(let padded)? = step.action.expiry
+            else { continue }
+            expiries.promises[shard, default: []].append(
+                ExpiryModel.Promise(
+                    key: step.key, expiry: outcome.time + padded, ttl: ttl, sentAt: history.operations[id].beganAt,
+                    executedAt: now))
+        }
+    }
+
+    private mutating func noteTrim(of key: [UInt8], to expiry: Milliseconds, by gid: GroupID) {
+        let shard: ShardID = Slot.shard(of: key, shardCount: knobs.shardCount)
+        guard !model.mayServeOverruled(shard, at: gid), let before = model.values[key]?.end,
+            let subject = subjects.first(where: { names($0).contains(key) })
+        else { return }
+        note(nil, "the expiry of \(String(decoding: key, as: UTF8.self)) is trimmed by \(before - expiry) ms")
+        if let index = expiries.promises[shard]?.firstIndex(where: { $0.key == key && $0.expiry == before }) {
+            expiries.promises[shard]?[index].expiry = expiry
+        }
+        model.setExpiry(of: key, to: expiry)
+        // A leader can answer later entries before any replica has written this one.
+        noteWritten(subject, [key], began: 0)
+    }
+
+    private mutating func dropVoidPromises(of shard: ShardID, in gid: GroupID) {
+        guard let untrusted = expiries.lastUntrusted[gid] else { return }
+        expiries.promises[shard]?.removeAll { $0.sentAt <= untrusted }
+    }
+
+    private mutating func checkNotEarly(_ shard: ShardID, at time: Milliseconds, in gid: GroupID) throws {
+        dropVoidPromises(of: shard, in: gid)
+        for promise in expiries.promises[shard] ?? [] where promise.expiry <= time && now < promise.sentAt + promise.ttl
+        {
+            try violate(
+                "a TTL of \(promise.ttl) ms in shard \(shard) expires \(now - promise.sentAt) ms after it was sent")
+        }
+    }
+
+    /// A read sees no key expire early. Once faults have ended, it sees none long after its TTL.
+    mutating func checkExpiry(of read: KvTransaction, _ outcome: KvOutcome, in shard: ShardID, _ node: Int) throws {
+        try checkNotEarly(shard, at: outcome.time, in: nodes[node].group)
+        guard isHealed, !isEnding, !knobs.isSlow, initialVersion >= .v3, expiries.lastUntrusted.isEmpty,
+            groups[nodes[node].group].ailing == nil
+        else { return }
+        for case (let step, .value(_, let expiry?, _)) in zip(read.steps, outcome.answers) {
+            guard let promise = expiries.promises[shard]?.first(where: { $0.key == step.key && $0.expiry == expiry }),
+                now > max(promise.executedAt, options.faultyTime, wakesAt) + promise.ttl + Self.latenessMax
+            else { continue }
+            try violate("a key with a TTL of \(promise.ttl) ms is read \(now - promise.executedAt) ms after it was set")
+        }
+    }
+}
