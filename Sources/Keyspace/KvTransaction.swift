@@ -97,6 +97,16 @@ extension KvTransaction {
 public struct KeyGuard: Sendable, Equatable {
     public var key: [UInt8]
     public var condition: KeyCondition
+    /// If not 0, a ``KvOutcome/readVersion`` at which the key was absent. The guard then also fails if the key was
+    /// written since, even if it is absent again. It fails too after the shard has migrated, or its group has deleted
+    /// 16,384 newer keys.
+    public var absentSince: UInt64 = 0
+
+    /// Creates a guard with ``absentSince``.
+    public init(_ key: [UInt8], _ condition: KeyCondition, absentSince: UInt64) {
+        self.init(key, condition)
+        self.absentSince = absentSince
+    }
 
     public init(_ key: [UInt8], _ condition: KeyCondition) {
         self.key = key
@@ -296,6 +306,9 @@ public struct KvOutcome: Sendable, Equatable {
     public var answers: [KeyAnswer]
     /// The shard's time, in Unix milliseconds: a key whose end is not later has ended.
     public var time: UInt64
+    /// For ``KeyGuard/absentSince``. It is set by a read-only transaction that found a key absent, from cluster
+    /// version 3 on, and is 0 otherwise.
+    public var readVersion: UInt64 = 0
 
     public init(_ answers: [KeyAnswer], time: UInt64, isCarriedOut: Bool = true) {
         self.isCarriedOut = isCarriedOut

@@ -90,6 +90,8 @@ public struct ShardMap: Sendable, Equatable {
     /// Shards that were on the move kept the last join or leave from balancing the groups; it goes on when they
     /// arrive. (Otherwise arrivals change nothing, so that a move by hand stays.)
     public package(set) var isBalancePending = false
+    /// The epoch at which a lost shard started empty in another group. Older copies are void. Needs cluster version 3.
+    package var resetEpochs: [ShardID: UInt64] = [:]
 
     /// The first eight bytes of the cluster's ID as a big-endian number, which requests carry; 0: there are none.
     public static func mark(ofCluster id: [UInt8]) -> UInt64 {
@@ -166,11 +168,19 @@ public struct ShardMap: Sendable, Equatable {
             writer.varint(pinned.count)
             for shard in pinned.sorted() { writer.varint(shard.index) }
         }
+        if version >= 4 {
+            writer.varint(resetEpochs.count)
+            for (shard, epoch) in resetEpochs.sorted(by: { $0.key < $1.key }) {
+                writer.varint(shard.index)
+                writer.varint(epoch)
+            }
+        }
         return writer.bytes
     }
 
     /// The lowest that has room for what the map holds: what needs no newer one is read by older programs.
     private var version: UInt8 {
+        if !resetEpochs.isEmpty { return 4 }
         // Only version 3 has weights and pins.
         if !pinned.isEmpty || groups.values.contains(where: { $0.weight != .one }) { return 3 }
         // Version 1 has no identities, and a shard is blank in it under epoch 1.
@@ -183,7 +193,7 @@ public struct ShardMap: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "shard map")
         let version = try reader.byte()
-        guard (1...3).contains(version) else { throw CodingError("shard map (unknown version)") }
+        guard (1...4).contains(version) else { throw CodingError("shard map (unknown version)") }
         number = try reader.varint()
         clusterID = try reader.blob()
         groups = [:]
@@ -218,6 +228,13 @@ public struct ShardMap: Sendable, Equatable {
                 let shard = ShardID(clamping: try reader.varint())
                 guard row(shard) != nil else { throw CodingError("shard map") }
                 pinned.insert(shard)
+            }
+        }
+        if version >= 4 {
+            for _ in 0..<(try reader.count()) {
+                let shard: ShardID = ShardID(clamping: try reader.varint())
+                guard row(shard) != nil else { throw CodingError("shard map") }
+                resetEpochs[shard] = try reader.varint()
             }
         }
         try reader.finish()

@@ -79,13 +79,13 @@ public struct StorageBatch {
     /// What was added last may be read back.
     private mutating func noteWritten() { ownOverlay().add(operation: batch.count - 1) }
 
-    func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {
+    package func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {
         if let overlay, let written = overlay.find(family, key, in: batch) { return written }
         if fresh.contains(family) { return nil }
         return try view.get(family, key: key)
     }
 
-    mutating func put(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
+    package mutating func put(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]) {
         batch.put(family, key: key, value: value)
         noteWritten()
     }
@@ -140,7 +140,7 @@ public struct StorageBatch {
     }
 
     /// Pairs of `lower..<upper` in order, at most `limit`, as the batch will leave them.
-    func scan(
+    package func scan(
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, limit: Int, reading contents: CursorContents = .pairs
     ) throws(EngineError) -> [(key: [UInt8], value: [UInt8])] {
         var found: [(key: [UInt8], value: [UInt8])] = []

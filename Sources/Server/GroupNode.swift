@@ -28,7 +28,7 @@ public final class GroupNode: Sendable {
             for address in try options.addressesToListenOn() { try address.checkIsFree() }
         }
         let controllers = ControllerLink(options.controllers)
-        try await Self.checkCluster(options, controllers)
+        let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
         let node = try Node(options, log: log) { GroupMachine() }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
@@ -66,6 +66,9 @@ public final class GroupNode: Sendable {
         tasks = [
             Task {
                 do {
+                    // Before the replica can serve anything.
+                    try await node.updateFence(by: startupMap)
+                    if let fence = node.fence.current { front.note(fence.map) }
                     try await node.start(controllers)
                 } catch is CancellationError {
                     return
@@ -78,6 +81,7 @@ public final class GroupNode: Sendable {
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
                     tasks.addTask { await node.trimPaddedExpiries() }
+                    tasks.addTask { await node.maintainFence() }
                     await mover.run()
                 }
             }
@@ -86,12 +90,14 @@ public final class GroupNode: Sendable {
 
     /// A directory of another cluster is refused before it is touched, if a controller can be asked. (If none
     /// answers the group works without; `ShardMover` then follows only its own cluster's configs.)
-    private static func checkCluster(_ options: ServeOptions, _ controllers: ControllerLink) async throws {
+    ///
+    /// - Returns: the current shard map, if the node has run before and the controller responds.
+    private static func checkCluster(_ options: ServeOptions, _ controllers: ControllerLink) async throws -> ShardMap? {
         guard let identity = try NodeDirectory.identity(at: options.directory), let own = identity.clusterId,
             let theirs = await controllers.clusterIDNow()
-        else { return }
+        else { return nil }
         let answered = theirs.hexadecimal
-        guard answered != own else { return }
+        guard answered != own else { return await controllers.mapNow().flatMap { $0.clusterID == theirs ? $0 : nil } }
         throw EngineError.mismatch(
             """
             \(options.directory) belongs to cluster \(own), but the controllers at \

@@ -127,6 +127,8 @@ public struct ControllerMachine: StateMachine {
     /// Makes it the present state. A map that differs gets the next number.
     @discardableResult
     private mutating func record(_ next: HeldMap, in context: inout ApplyContext) throws(EngineError) -> ShardMap {
+        var next: HeldMap = next
+        if !next.map.resetEpochs.isEmpty, try ClusterVersion(in: context) < .v3 { next.map.resetEpochs = [:] }
         if next.hold != hold {
             context.setStateRow(Self.holdKey, next.hold?.encoded)
             hold = next.hold

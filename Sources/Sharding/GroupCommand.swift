@@ -115,6 +115,8 @@ public enum GroupCommand: Sendable, Equatable {
     case abandon(ShardEpoch)
     /// Source: the map says that the shard stays here, under this epoch, whatever earlier moves were to become of.
     case thaw(ShardEpoch)
+    /// The shard was lost and starts empty here under this epoch: discard an older copy.
+    case reset(ShardEpoch)
     case activateVersion(VersionActivation)
 
     /// A write that needs more room than it frees.
@@ -197,6 +199,7 @@ public enum GroupCommand: Sendable, Equatable {
             writer.byte(21)
             activation.encode(to: &writer)
         case .abandon(let shard): epoch(14, shard)
+        case .reset(let shard): epoch(23, shard)
         case .thaw(let shard): epoch(15, shard)
         case .expect(let shard): epoch(16, shard)
         case .closeSession(let shard, let token):
@@ -260,6 +263,7 @@ public enum GroupCommand: Sendable, Equatable {
         case 12: self = .prepare(try epoch(&reader), to: GroupID(try reader.varint()))
         case 11: self = .closeSession(ShardID(clamping: try reader.varint()), token: try reader.blob())
         case 14: self = .abandon(try epoch(&reader))
+        case 23: self = .reset(try epoch(&reader))
         case 15: self = .thaw(try epoch(&reader))
         case 16: self = .expect(try epoch(&reader))
         case 17:

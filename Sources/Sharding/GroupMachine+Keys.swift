@@ -132,6 +132,7 @@ extension GroupMachine {
         try setEnd(
             of: key, record?.end, after: stored.flatMap(ShardRows.end(ofRecord:)),
             of: shard, in: family, at: index, &context)
+        if record == nil { recordDeletion(of: key, row: stored, in: shard, at: index) }
         try setKey(key, record, of: shard, in: family, at: index, &context)
     }
 
@@ -182,6 +183,9 @@ extension GroupMachine {
         var transaction = transaction
         if plant == .ignoresGuards { transaction.guards = [] }
         if version >= .v3 {
+            guard try stayedAbsent(transaction.guards, at: place, context) else {
+                return .success(.transacted(KvOutcome([], time: now, isCarriedOut: false)))
+            }
             transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: now)
         }
         var run = TransactionRun(now: now, version: place.version)
@@ -194,7 +198,9 @@ extension GroupMachine {
             isCarriedOut = true
             try recordPadding(of: transaction, run, at: place, &context)
             for name in run.order {
-                guard let key = run.keys[name], key.isChanged, key.isStored || key.record != nil else { continue }
+                guard let key = run.keys[name], key.isChanged else { continue }
+                if key.record == nil { recordDeletion(of: name, in: shard, at: index) }
+                guard key.isStored || key.record != nil else { continue }
                 try setEnd(
                     of: name, key.record?.end, after: key.storedEnd, of: shard, in: family, at: index, &context)
                 try setKey(name, key.record, of: shard, in: family, at: index, &context)
@@ -272,6 +278,7 @@ extension GroupMachine {
             else {
                 continue
             }
+            recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
             try setRow(shard, family, key, nil, at: index, in: &context)
         }
     }

@@ -280,6 +280,10 @@ extension GroupMachine {
         try findPadding(in: shard.shard, &context)
         // Whoever has read a key there must see here that it was written since.
         if activation.version > index, plant != .versionsStartAnew { record.versionShift = activation.version - index }
+        if version >= .v3 {
+            record.versionShift = record.versionShift.addingClamped(try KeyVersions.margin(in: context))
+            deletions.recordArrival(of: shard.shard, at: index)
+        }
         setRecord(shard.shard, record)
         return .stepped
     }

@@ -52,6 +52,7 @@ public struct GroupMachine: StateMachine {
     private(set) var timeBounds: TimeBounds?
     /// The active cluster version.
     package internal(set) var version: ClusterVersion = .v2
+    var deletions: DeletionHistory = DeletionHistory()
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
     /// Reports each shortened expiry to the simulator's model, since no reply does.
@@ -110,6 +111,7 @@ public struct GroupMachine: StateMachine {
         self.plant = plant
         self.observeTrim = observeTrim
         version = try ClusterVersion(in: context)
+        deletions = try DeletionHistory(in: context)
         hasPadding = try context.stateRow(PaddedExpiry.flagKey) != nil
         shards = [:]
         shardCount = try context.stateRow(Self.shardCountKey)
@@ -170,7 +172,12 @@ public struct GroupMachine: StateMachine {
             return .stepped
         case .closeSession(let shard, let token): return try closeSession(shard, token, at: entry.index, in: &context)
         case .clear(let shard, let key): return try clear(shard, after: key, at: entry.index, in: &context)
-        case .adopt(let shard, let count): return adopt(shard, shardCount: count, in: &context)
+        case .adopt(let shard, let count):
+            return try takeOver(shard.shard, at: entry.index, in: &context) {
+                $0.adopt(shard, shardCount: count, in: &$1)
+            }
+        case .reset(let shard):
+            return try takeOver(shard.shard, at: entry.index, in: &context) { $0.reset(shard, in: &$1) }
         case .prepare(let shard, let target): return try prepare(shard, to: target, in: &context)
         case .freeze(let shard, let target): return freeze(shard, to: target, in: &context)
         case .unfreeze(let shard):
@@ -183,8 +190,7 @@ public struct GroupMachine: StateMachine {
         case .reject(let shard): return try reject(shard, in: &context)
         case .abandon(let shard): return abandon(shard, in: &context)
         case .thaw(let shard):
-            try findPadding(in: shard.shard, &context)
-            return thaw(shard, in: &context)
+            return try takeOver(shard.shard, at: entry.index, in: &context) { $0.thaw(shard, in: &$1) }
         case .activateVersion(let activation):
             guard try activation.apply(in: &context) else { return .outOfStep("a member is not prepared") }
             try upgradeRecords(in: context)
@@ -193,6 +199,7 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {
+        deletions.flush(in: &context)
         for key in dirtySessions.keys { try flush(key, in: &context) }
         dirtySessions.removeAll(keepingCapacity: true)
         if sessions.count > SessionLimits.cacheMax { sessions.removeAll(keepingCapacity: true) }

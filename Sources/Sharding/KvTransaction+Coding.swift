@@ -4,11 +4,13 @@ package import Keyspace
 /// A transaction as the log has it (docs/reference/formats.md).
 extension KvTransaction {
     package func encode(to writer: inout ByteWriter) {
-        writer.byte(isAllOrNothing ? 1 : 0)
+        let hasVersions: Bool = guards.contains { $0.absentSince > 0 }
+        writer.byte((isAllOrNothing ? 1 : 0) | (hasVersions ? 2 : 0))
         writer.varint(guards.count)
         for expected in guards {
             writer.blob(expected.key)
             expected.condition.encode(to: &writer)
+            if hasVersions { writer.varint(expected.absentSince) }
         }
         writer.varint(steps.count)
         for step in steps {
@@ -18,10 +20,15 @@ extension KvTransaction {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        let isAllOrNothing = try reader.flag()
+        let flags: UInt8 = try reader.byte()
+        guard flags <= 3 else { throw CodingError("transaction") }
+        let (isAllOrNothing, hasVersions): (Bool, Bool) = (flags & 1 != 0, flags & 2 != 0)
         var guards: [KeyGuard] = []
         for _ in 0..<(try reader.count()) {
-            guards.append(KeyGuard(try reader.blob(), try KeyCondition(from: &reader)))
+            guards.append(
+                KeyGuard(
+                    try reader.blob(), try KeyCondition(from: &reader),
+                    absentSince: hasVersions ? try reader.varint() : 0))
         }
         var steps: [KeyStep] = []
         for _ in 0..<(try reader.count()) {

@@ -78,6 +78,7 @@ extension ShardMap {
         if row.gid == .none {
             // Nobody has ever had it: there is nothing to copy.
             self[shard] = Row(gid: target, epoch: row.epoch + 1, isBlank: true)
+            if row.epoch > 0 { resetEpochs[shard] = row.epoch + 1 }
         } else {
             self[shard].move = Move(from: row.gid, to: target, epoch: row.epoch + 1, phase: .moving)
         }

@@ -135,6 +135,7 @@ extension ShardMap {
                     self[shard].move = nil
                 } else if pinned.contains(shard), groups[move.to]?.isLeaving == false {
                     self[shard] = Row(gid: move.to, epoch: move.epoch + 1, isBlank: true)
+                    resetEpochs[shard] = move.epoch + 1
                 } else {
                     self[shard] = Row(gid: .none, epoch: move.epoch, isBlank: false)
                 }

@@ -14,6 +14,7 @@ extension ShardMap {
         var next = self
         next.number += 1
         next.clusterID = clusterID
+        for shard in shardIDs where self[shard].gid != .none { next[shard].epoch += KeyVersions.restoredEpochs }
         for (gid, group) in nodes {
             next.groups[gid]?.addresses = group.addresses
             next.groups[gid]?.membershipIndex = group.membershipIndex

@@ -15,6 +15,7 @@ import dashboard_checks  # noqa: F401
 import docs_checks  # noqa: F401
 import engine_checks  # noqa: F401
 import expiry_checks  # noqa: F401
+import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import interrupted_checks  # noqa: F401

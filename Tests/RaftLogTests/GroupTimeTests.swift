@@ -16,7 +16,9 @@ import Testing
         leader.becomeLeader()
     }
 
-    private func setClock(_ offset: Int) { leader.driver.observe(wall: UInt64(Int(trueTime) + offset), now: leader.now) }
+    private func setClock(_ offset: Int) {
+        leader.driver.observe(wall: UInt64(Int(trueTime) + offset), now: leader.now)
+    }
 
     private func respond(_ peer: UInt64, offset: Int = 0) {
         var message = Message(

@@ -20,10 +20,14 @@ import Testing
             stamp: start + now - slow + lead, earliest: start + now - slow, latest: start + now + fast, process: leader,
             monotonic: now)
         group.now = time.stamp
-        _ = try group.apply([try #require(GroupCommand.timed(command.proposal, at: time, version: group.machine.version))])
+        _ = try group.apply([
+            try #require(GroupCommand.timed(command.proposal, at: time, version: group.machine.version))
+        ])
     }
 
-    private func exists(_ key: String = "{k}", in group: Group, at now: Milliseconds, lead: Milliseconds = 0) throws -> Bool {
+    private func exists(_ key: String = "{k}", in group: Group, at now: Milliseconds, lead: Milliseconds = 0) throws
+        -> Bool
+    {
         try propose(.passTime, to: group, at: now, lead: lead)
         return try group.record(of: key) != nil
     }

@@ -20,7 +20,8 @@ extension MachineBench where Machine == GroupMachine {
         layout.putStaged("shard/0/\(epoch)", StagedFamily(family: nil, note: note), in: &batch)
         try engine.write(batch, durability: .synced)
         let activation = Activation(
-            hashes: ShardHashes(), logTime: sourceTime, shardCount: 1, stagedBy: activationOfVersion3.prepared, version: version)
+            hashes: ShardHashes(), logTime: sourceTime, shardCount: 1, stagedBy: activationOfVersion3.prepared,
+            version: version)
         return .activate(ShardEpoch(shard: 0, epoch: epoch), activation)
     }
 

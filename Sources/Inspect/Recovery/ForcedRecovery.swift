@@ -112,6 +112,7 @@ public final class ForcedRecovery {
             identity.role == "controller"
             ? try group.recover(ControllerMachine(), life: life, time: time, in: &batch)
             : try group.recover(GroupMachine(), life: life, time: time, in: &batch)
+        if identity.role != "controller" { try KeyVersions.advanceAfterRecovery(group.layout, in: &batch) }
         try engine.write(batch.batch, durability: .synced)
         view.close()
         // Families that the batch unmapped are swept when the node starts.

@@ -140,6 +140,7 @@ public struct EntryReport: Encodable, Sendable {
         case .passTime: action = "passTime"
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
         case .abandon(let shard): step("abandon", shard)
+        case .reset(let shard): step("reset", shard)
         case .thaw(let shard): step("thaw", shard)
         }
     }

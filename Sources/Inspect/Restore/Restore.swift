@@ -92,6 +92,8 @@ public enum Restore {
             guard ControllerMachine.record(map, in: &header, families: families, &batch) else {
                 throw .corruption(place: "\(backup.archive.path): the controller has no family of maps")
             }
+        } else {
+            try KeyVersions.advance(in: &header, restoredAs: map)
         }
         record.write(restoring: header, families: families, to: layout, in: &batch)
         try engine.write(batch, durability: .synced)

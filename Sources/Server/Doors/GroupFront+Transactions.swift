@@ -93,6 +93,10 @@ extension GroupFront {
         let pending = NodeMetrics.Pending(
             operation: transaction.isRead ? .get : .transact, shard: shard, start: submission.start)
         let finish = Finish(metrics: node.metrics, pending: pending, id: id, reply: reply, mayBeCrowded: mayBeCrowded)
+        if let refusal = fence.refusal(of: shard) ?? versionRefusal(of: transaction) {
+            finish(.failure(refusal))
+            return true
+        }
         if transaction.isRead {
             submission.reads.append(.transaction(transaction, finish))
             return true
@@ -153,6 +157,13 @@ extension GroupFront {
         if transaction.readsValues { return propose() }
         submission.add(command, finish)
         return true
+    }
+
+    /// Release 70b7754 cannot decode `absentSince`.
+    private func versionRefusal(of transaction: KvTransaction) -> KvError? {
+        guard transaction.guards.contains(where: { $0.absentSince > 0 }), (try? node.activeVersion()) ?? .v2 < .v3
+        else { return nil }
+        return KvError(.failedPrecondition, "absent_since needs cluster version 3; run `flotilla upgrade finalize`")
     }
 
     /// Counts an answer, and gives it. A closure would take memory of its own.
@@ -223,6 +234,9 @@ extension GroupFront {
         case .failure(let refusal): refuse(refusal, finish)
         case .success(var outcome):
             var shard: ShardID { Slot.shard(of: transaction.steps[0].key, shardCount: count) }
+            if outcome.answers.contains(.absent), node.isAtNewestVersion {
+                outcome.readVersion = try reader.readVersion(of: shard)
+            }
             let next = outcome.answers.lazy.compactMap { answer in
                 if case .value(_, let end, _) = answer { end } else { nil }
             }.min()

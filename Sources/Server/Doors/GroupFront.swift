@@ -14,6 +14,7 @@ final class GroupFront: KvHandler {
     private static let anotherCluster = KvError(
         .unavailable, "this node belongs to another cluster; check the endpoints")
     let node: Node<GroupMachine>
+    let fence: NodeFence
     let source: MoveSource
     let target: MoveTarget
     /// The newest config that this node has heard of: tells clients to ask again.
@@ -29,6 +30,7 @@ final class GroupFront: KvHandler {
 
     init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
         self.node = node
+        fence = node.fence
         self.source = source
         self.target = target
     }
@@ -65,6 +67,10 @@ final class GroupFront: KvHandler {
             if request.cluster != 0, cluster != 0, request.cluster != cluster {
                 // The address is another cluster's by now. Nothing was done, and nobody here leads who was meant.
                 refuse(Self.anotherCluster)
+                continue
+            }
+            if let refusal = fence.refusal(of: shard(of: request.operation)) {
+                refuse(refusal)
                 continue
             }
             switch request.operation {

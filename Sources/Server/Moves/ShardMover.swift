@@ -70,7 +70,7 @@ final class ShardMover: Sendable {
 
     private func tell(_ effects: MoveDriver.Effects) {
         if let map = effects.map { note(map) }
-        if let isKnown = effects.isKnown { node.isKnown(isKnown) }
+        if let isKnown = effects.isKnown, node.fence.current?.replacement == nil { node.isKnown(isKnown) }
         for note in effects.notes {
             if case .arrived(let shard, let gid, _, let times) = note { arrivals.hasArrived(shard, from: gid, times) }
             if note.isError { node.log.error("\(note)") } else { node.log.info("\(note)", metadata: note.metadata) }
@@ -90,6 +90,7 @@ final class ShardMover: Sendable {
         switch question {
         case .map(let number):
             let (map, isVerified) = try await controllers.config(newerThan: number)
+            if isVerified, map.clusterID == node.clusterID { try await node.updateFence(by: map) }
             if isVerified { return .map(map) }
             // Redirects may use it, because each group checks ownership against its own records.
             if map.clusterID == node.clusterID { note(map) }
@@ -102,6 +103,7 @@ final class ShardMover: Sendable {
             return try await node.read { try MoveAnswer(decisionOf: shard, in: GroupReader(layout, in: $0)) }
         case .command(let command):
             if case .activate = command { await Failpoint.reach("before-activate") }
+            if command.mayFollowDataLoss { try await VersionActivator(node: node).requireVersion(of: controllers) }
             return try await propose(command)
         case .leader(let gid, let addresses): return .leader(await node.calls.leader(of: gid, at: addresses))
         case .prepare(let shard, var source, let pace):

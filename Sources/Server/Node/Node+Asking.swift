@@ -19,6 +19,7 @@ extension Node {
     /// - Parameter isUrgent: of the group itself, so that nothing that clients have waiting keeps it out.
     func propose(_ payload: [UInt8], isUrgent: Bool = true) async throws -> Machine.Reply {
         guard let host else { throw unavailable() }
+        if !isUrgent, let refusal = fence.refusal(of: nil) { throw refusal }
         let result = await withCheckedContinuation { continuation in
             host.propose(payload, isUrgent: isUrgent) { continuation.resume(returning: $0) }
         }
@@ -38,6 +39,7 @@ extension Node {
         isUrgent: Bool = true, _ body: @escaping @Sendable (any ReadSnapshot) throws -> Result
     ) async throws -> Result {
         guard let host else { throw unavailable() }
+        if !isUrgent, let refusal = fence.refusal(of: nil) { throw refusal }
         return try await withCheckedThrowingContinuation { continuation in
             host.read(isUrgent: isUrgent) { [self] result in
                 switch result {

@@ -31,6 +31,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let metrics: NodeMetrics
     let probe = PeerProbe()
     let alarms: NodeAlarms
+    let fence: NodeFence = NodeFence()
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
@@ -133,7 +134,8 @@ final class Node<Machine: StateMachine>: Sendable {
     }
     /// Why this node doesn't take part, or its replica doesn't work; `nil`: it does.
     var obstacle: NodeStatus.Obstacle? {
-        state.withLock { $0.core.condition }?.obstacle
+        if let advice = fence.current?.advice { return NodeStatus.Obstacle(.unknown, advice) }
+        return state.withLock { $0.core.condition }?.obstacle
             ?? alarms[.unsupportedEntry].map { NodeStatus.Obstacle(.unknown, $0) }
             ?? host?.status.condition.map { NodeStatus.Obstacle(.storage, $0.description) }
     }

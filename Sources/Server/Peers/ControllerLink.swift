@@ -60,6 +60,15 @@ final class ControllerLink: Sendable {
         return answer?.result.clusterID.array
     }
 
+    /// The verified shard map, if the controller returns it at once.
+    func mapNow() async -> ShardMap? {
+        let response = try? await caller.call(addresses, timeout: .milliseconds(700)) {
+            try await Flotilla_V1_Controller.Client(wrapping: $0).query(Flotilla_V1_QueryRequest(), options: $1)
+        }
+        guard let result = response?.result, !result.unverified else { return nil }
+        return HeldMap(result.config).map
+    }
+
     /// The newest config, or, when `newerThan` is given, the first one above it (or the same after a while).
     func config(newerThan: UInt64?) async throws -> (map: ShardMap, isVerified: Bool) {
         var request = Flotilla_V1_QueryRequest()

@@ -61,6 +61,14 @@ extension VersionActivator where Machine == ControllerMachine {
 extension VersionActivator where Machine == GroupMachine {
     private static var pollInterval: Milliseconds { 500 }
 
+    /// Throws unless this group has activated the controller's current version.
+    func requireVersion(of controllers: ControllerLink) async throws {
+        guard try node.activeVersion() < .newest else { return }
+        guard let version = await controllers.version(of: node.clusterID), try node.activeVersion() >= version else {
+            throw KvError(.busy, "the group has not activated the controller's cluster version yet")
+        }
+    }
+
     /// Activates the controller's version in this group. Returns once the newest version is active.
     func follow(_ controllers: ControllerLink) async {
         var lastFailure: String?

@@ -264,8 +264,11 @@ public struct MoveDriver: Sendable {
             return
         }
         effects.isKnown = true
+        if known.hasRemoved(standing.id, of: standing.membership, identity: identity) { return }
         let isCertain = known.identity == identity || identity.isEmpty
         keepUp(map, isCertain: isCertain, now)
+        // Nodes that were given up must not claim their group again.
+        if !known.hasReported, records.map({ map.hasGivenUp(own, identity: identity, records: $0) }) ?? true { return }
         reportGroup(known, now)
         // What the map knows nothing of yet takes no part in moves: it may be forgotten again.
         if isCertain {
@@ -295,6 +298,7 @@ public struct MoveDriver: Sendable {
         let given = map.shardIDs.lazy.filter { [own, plant] shard in
             guard map[shard].gid == own, map[shard].isBlank else { return false }
             guard let record = records[shard], plant != .adoptsTwice else { return true }
+            if record.isVoid(afterResetAt: map.resetEpochs[shard]) { return false }
             return record.beginsAnew(under: map[shard].epoch) && plant != .staysGone
         }
         for shard in given.prefix(Self.adoptionsAtOnce) {

@@ -88,6 +88,10 @@ struct MoveEndings: Sendable {
             guard let row = map.row(number), row.gid == own else { continue }
             let shard = ShardEpoch(shard: number, epoch: row.epoch)
             switch record.state {
+            case _ where record.isVoid(afterResetAt: map.resetEpochs[number]):
+                // Otherwise the shard has migrated here since, and the records are about to show that.
+                guard row.isBlank, let epoch = map.resetEpochs[number] else { break }
+                commands.append(.reset(ShardEpoch(shard: number, epoch: epoch)))
             case _ where row.isBlank && record.beginsAnew(under: row.epoch): break
             // Also if the next move has begun: it can't be prepared before.
             case .frozen(_, let epoch) where epoch < row.epoch: commands.append(.thaw(shard))

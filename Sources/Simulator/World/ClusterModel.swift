@@ -28,6 +28,12 @@ struct ClusterModel {
     private(set) var values: [[UInt8]: KeyModel.Held] = [:]
     /// What keys were read with last, and whether they were written since.
     private var versions: [[UInt8]: (version: UInt64, isWritten: Bool)] = [:]
+    /// Whether versions must stay unique when a shard loses writes.
+    var keepsVersionsUnique: Bool = false
+    /// The highest version that a lost write of a key was read with.
+    private var lostVersions: [[UInt8]: UInt64] = [:]
+    /// Keys that were written since they lost writes.
+    private var rewritten: Set<[UInt8]> = []
     private var times: [ShardID: UInt64] = [:]
     private(set) var places: [ShardID: Place] = [:]
     /// Moves for which a source has frozen its shard.
@@ -92,6 +98,9 @@ struct ClusterModel {
         case (.clear(let shard, let last), .cleared(let through)):
             return clear(shard, from: last, through: through, entry.index, gid)
         case (.adopt(let shard, _), .stepped): return adopt(shard, gid)
+        case (.reset(let shard), .stepped):
+            lingering.subtract(overruledMoves(of: shard.shard, at: gid).filter { $0.epoch < shard.epoch })
+            return adopt(shard, gid)
         case (.freeze(let shard, let target), .stepped): return freeze(shard, to: target, gid)
         case (.unfreeze(let shard), .stepped): return unfreeze(shard, gid)
         case (.activate(let shard, let activation), .stepped): return activate(shard, activation, gid)
@@ -186,7 +195,10 @@ struct ClusterModel {
 
     /// Versions grow with each write and with nothing else, wherever the shard is.
     private mutating func checkVersions(of steps: [KeyStep], _ reply: GroupReply, _ index: LogIndex) -> Finding? {
-        func wrote(_ key: [UInt8]) { versions[key] = (versions[key]?.version ?? 0, true) }
+        func wrote(_ key: [UInt8]) {
+            versions[key] = (versions[key]?.version ?? 0, true)
+            rewritten.insert(key)
+        }
         guard case .transacted(let outcome) = reply else {
             if case .key(let answer) = reply, answer.hasChanged { wrote(steps[0].key) }
             return nil
@@ -210,6 +222,10 @@ struct ClusterModel {
             // It answers with what it has written.
             if case .addDecimal = step.action { wrote(step.key) }
             let (latest, isWritten) = versions[step.key] ?? (0, true)
+            if rewritten.contains(step.key), let lost = lostVersions[step.key], version <= lost {
+                return .objection(
+                    "entry \(index) reads a new value in version \(version), but lost writes reached \(lost)")
+            }
             let isOwn = own.contains(step.key)
             guard isWritten ? version > latest || isOwn && version == latest : version == latest else {
                 return .objection(
@@ -382,6 +398,10 @@ struct ClusterModel {
     private mutating func serve(_ shard: ShardEpoch, at gid: GroupID, from copy: Copy) -> Finding {
         places[shard.shard] = .served(by: gid, epoch: shard.epoch)
         values = values.filter { !holds(shard.shard, $0.key) }.merging(copy.values) { $1 }
+        for (key, known) in versions where keepsVersionsUnique && holds(shard.shard, key) {
+            lostVersions[key] = max(lostVersions[key] ?? 0, known.version)
+            rewritten.remove(key)
+        }
         versions = versions.filter { !holds(shard.shard, $0.key) }.merging(copy.versions) { $1 }
         times[shard.shard] = copy.time
         let lost = executed.filter { $0.value.shard == shard.shard && $0.value.number > copy.executions }.keys

@@ -295,6 +295,7 @@ extension World {
         report.maps += 1
         maps.append(map)
         note(nil, "map \(map.number)")
+        try checkLostReplicas(by: map)
         giveLostTargetUp(by: map)
     }
 

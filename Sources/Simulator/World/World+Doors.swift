@@ -21,6 +21,7 @@ extension World {
             let own = ShardMap.mark(ofCluster: nodes[node].directory.cluster)
             if asked.cluster != 0, own != 0, asked.cluster != own { return refuse(request, Self.anotherCluster) }
             if let error = Self.invalid(asked.operation) { return refuse(request, error) }
+            if let refusal = try fenceRefusal(of: shard(of: request), on: node) { return refuse(request, refusal) }
             if model.mayServeOverruled(shard(of: request), at: nodes[node].group) { return }
             losses.asked(nodes[node].group, for: shard(of: request))
             switch asked.operation {

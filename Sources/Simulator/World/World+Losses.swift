@@ -16,6 +16,7 @@ struct TargetLosses {
     var last: (move: ShardEpoch, gid: GroupID)?
     /// When a group has lost all its disks. Nothing else is lost for good afterwards.
     var groupLostAt: UInt64?
+    var replicas: [LostReplica] = []
 
     /// - Returns: The move that it decides.
     mutating func proposed(_ command: GroupCommand, by gid: GroupID) -> ShardEpoch? {
@@ -109,6 +110,7 @@ extension World {
         note(nil, "group \(gid) loses all its disks")
         (losses.groupLostAt, faults) = (now, faults + 1)
         report.groupsLost += 1
+        try keepLostReplicas(of: gid)
         for node in groups[gid].nodes { try wipe(node) }
         let arriving = map.moves.filter { $0.move.to == gid }.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }
         model.lose(gid, arriving: arriving)

@@ -59,6 +59,7 @@ extension World {
         if let map = effects.map {
             note(node, "receives map \(map.number)")
             nodes[node].map = map
+            try updateFence(node)
             nodes[node].desks.source.brake.leaving = map.leaving(nodes[node].group)
             handedOver(map, node)
         }

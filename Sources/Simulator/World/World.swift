@@ -145,6 +145,7 @@ public struct World {
         knobs = Knobs(&random, options)
         model = ClusterModel(shardCount: knobs.shardCount)
         report = Report(seed: options.seed)
+        model.keepsVersionsUnique = initialVersion >= .v3
     }
 
     /// Runs one seed. `trace` gets one line for each event.

@@ -26,6 +26,7 @@ final class WorldNode {
     var clockOffset: Int64 = 0
     /// When its clock counts as correct again.
     var clockTrustedAt: UInt64 = 0
+    var mayBeFenced: Bool = true
     var probe: ReplicaProbe = ReplicaProbe()
     /// Until when there is no room on its disk.
     var fullUntil: UInt64 = 0
@@ -92,6 +93,8 @@ final class WorldNode {
     struct Directory {
         var cluster: [UInt8] = []
         var hasJoined = false
+        /// For the checker: copies that some process on this directory knew to be replaced.
+        var replacedCopies: Set<ShardEpoch> = []
         /// Builds that lack this version refuse the directory.
         var prepared: ClusterVersion = .v2
         /// What an earlier process was fetching.
@@ -150,6 +153,7 @@ final class WorldNode {
         for incoming in desks.incoming.values where incoming.keptFor == nil && !incoming.rows.isEmpty {
             directory.leftovers[incoming.call.order.shard] = (incoming.plan.manifests, incoming.rows)
         }
+        mayBeFenced = true
         core = nil
         coreAlarm = 0
         membersSeen = 0

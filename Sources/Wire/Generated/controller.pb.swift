@@ -149,6 +149,12 @@ public nonisolated struct Flotilla_V1_GroupAddresses: Sendable {
   /// Clears the value of `weight`. Subsequent reads from it will return its default value.
   public mutating func clearWeight() {self._weight = nil}
 
+  /// In a config: the log index of the membership that `addresses` lists.
+  public var membershipIndex: UInt64 = 0
+
+  /// In a config: the group has not reported since it joined or was given up.
+  public var unreported: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -461,6 +467,9 @@ public nonisolated struct Flotilla_V1_Config: Sendable {
   /// Clears the value of `changedAtMs`. Subsequent reads from it will return its default value.
   public mutating func clearChangedAtMs() {self._changedAtMs = nil}
 
+  /// By shard: the epoch at which a lost shard started empty in another group. Older copies are void.
+  public var resetEpochs: Dictionary<UInt32,UInt64> = [:]
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -598,7 +607,7 @@ nonisolated extension Flotilla_V1_MoveEvent: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension Flotilla_V1_GroupAddresses: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".GroupAddresses"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}addresses\0\u{1}leaving\0\u{1}identity\0\u{1}weight\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}addresses\0\u{1}leaving\0\u{1}identity\0\u{1}weight\0\u{3}membership_index\0\u{1}unreported\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -611,6 +620,8 @@ nonisolated extension Flotilla_V1_GroupAddresses: SwiftProtobuf.Message, SwiftPr
       case 3: try { try decoder.decodeSingularBoolField(value: &self.leaving) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self._weight) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.membershipIndex) }()
+      case 7: try { try decoder.decodeSingularBoolField(value: &self.unreported) }()
       default: break
       }
     }
@@ -636,6 +647,12 @@ nonisolated extension Flotilla_V1_GroupAddresses: SwiftProtobuf.Message, SwiftPr
     try { if let v = self._weight {
       try visitor.visitSingularUInt32Field(value: v, fieldNumber: 5)
     } }()
+    if self.membershipIndex != 0 {
+      try visitor.visitSingularUInt64Field(value: self.membershipIndex, fieldNumber: 6)
+    }
+    if self.unreported != false {
+      try visitor.visitSingularBoolField(value: self.unreported, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -645,6 +662,8 @@ nonisolated extension Flotilla_V1_GroupAddresses: SwiftProtobuf.Message, SwiftPr
     if lhs.leaving != rhs.leaving {return false}
     if lhs.identity != rhs.identity {return false}
     if lhs._weight != rhs._weight {return false}
+    if lhs.membershipIndex != rhs.membershipIndex {return false}
+    if lhs.unreported != rhs.unreported {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1201,7 +1220,7 @@ nonisolated extension Flotilla_V1_MoveHold: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Config"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1220,6 +1239,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
       case 9: try { try decoder.decodeRepeatedUInt32Field(value: &self.blank) }()
       case 10: try { try decoder.decodeRepeatedUInt32Field(value: &self.pinned) }()
       case 11: try { try decoder.decodeSingularUInt64Field(value: &self._changedAtMs) }()
+      case 12: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: &self.resetEpochs) }()
       default: break
       }
     }
@@ -1263,6 +1283,9 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
     try { if let v = self._changedAtMs {
       try visitor.visitSingularUInt64Field(value: v, fieldNumber: 11)
     } }()
+    if !self.resetEpochs.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: self.resetEpochs, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1278,6 +1301,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.blank != rhs.blank {return false}
     if lhs.pinned != rhs.pinned {return false}
     if lhs._changedAtMs != rhs._changedAtMs {return false}
+    if lhs.resetEpochs != rhs.resetEpochs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -499,6 +499,9 @@ public nonisolated struct Flotilla_V1_KeyGuard: Sendable {
   /// Clears the value of `condition`. Subsequent reads from it will return its default value.
   public mutating func clearCondition() {self._condition = nil}
 
+  /// If not 0, a `read_version` at which the key was absent. The guard also fails if the key was written since.
+  public var absentSince: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1199,6 +1202,9 @@ public nonisolated struct Flotilla_V1_TransactionResult: Sendable {
 
   /// False: nothing was done. A guard didn't hold, or a step of one that is all or nothing didn't come about.
   public var carriedOut: Bool = false
+
+  /// For `KeyGuard.absent_since`. Set by a read-only transaction that found a key absent, from cluster version 3 on.
+  public var readVersion: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1971,7 +1977,7 @@ nonisolated extension Flotilla_V1_Transaction: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Flotilla_V1_KeyGuard: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".KeyGuard"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}condition\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}condition\0\u{3}absent_since\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1981,6 +1987,7 @@ nonisolated extension Flotilla_V1_KeyGuard: SwiftProtobuf.Message, SwiftProtobuf
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._condition) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.absentSince) }()
       default: break
       }
     }
@@ -1997,12 +2004,16 @@ nonisolated extension Flotilla_V1_KeyGuard: SwiftProtobuf.Message, SwiftProtobuf
     try { if let v = self._condition {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
     } }()
+    if self.absentSince != 0 {
+      try visitor.visitSingularUInt64Field(value: self.absentSince, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_KeyGuard, rhs: Flotilla_V1_KeyGuard) -> Bool {
     if lhs.key != rhs.key {return false}
     if lhs._condition != rhs._condition {return false}
+    if lhs.absentSince != rhs.absentSince {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3251,7 +3262,7 @@ nonisolated extension Flotilla_V1_CompareAndSetResult: SwiftProtobuf.Message, Sw
 
 nonisolated extension Flotilla_V1_TransactionResult: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".TransactionResult"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}steps\0\u{3}time_ms\0\u{3}carried_out\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}steps\0\u{3}time_ms\0\u{3}carried_out\0\u{3}read_version\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3262,6 +3273,7 @@ nonisolated extension Flotilla_V1_TransactionResult: SwiftProtobuf.Message, Swif
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.steps) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.timeMs) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.carriedOut) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.readVersion) }()
       default: break
       }
     }
@@ -3277,6 +3289,9 @@ nonisolated extension Flotilla_V1_TransactionResult: SwiftProtobuf.Message, Swif
     if self.carriedOut != false {
       try visitor.visitSingularBoolField(value: self.carriedOut, fieldNumber: 3)
     }
+    if self.readVersion != 0 {
+      try visitor.visitSingularUInt64Field(value: self.readVersion, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3284,6 +3299,7 @@ nonisolated extension Flotilla_V1_TransactionResult: SwiftProtobuf.Message, Swif
     if lhs.steps != rhs.steps {return false}
     if lhs.timeMs != rhs.timeMs {return false}
     if lhs.carriedOut != rhs.carriedOut {return false}
+    if lhs.readVersion != rhs.readVersion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -26,11 +26,13 @@ extension HeldMap {
         var groups: [GroupID: ShardMap.Group] = [:]
         for group in wire.groups where group.gid != 0 && groups[GroupID(group.gid)] == nil {
             groups[GroupID(group.gid)] = ShardMap.Group(
-                addresses: group.addresses, isLeaving: group.leaving, identity: group.identity.array,
+                addresses: group.addresses, isLeaving: group.leaving, membershipIndex: group.membershipIndex,
+                identity: group.identity.array, hasReported: !group.unreported,
                 weight: group.hasWeight ? min(GroupWeight(rawValue: group.weight), .max) : .one)
         }
         var map = ShardMap(number: wire.number, clusterID: wire.clusterID.array, groups: groups, shards: rows)
         map.pinned = Set(wire.pinned.lazy.map { ShardID($0) }.filter { $0.index < count })
+        for (shard, epoch) in wire.resetEpochs where Int(shard) < count { map.resetEpochs[ShardID(shard)] = epoch }
         var hold: MoveHold?
         if wire.hasHold {
             map.isBalancePending = wire.hold.balanceWaits
@@ -54,6 +56,8 @@ extension HeldMap {
             row.gid = gid.rawValue
             row.addresses = group.addresses
             row.leaving = group.isLeaving
+            row.membershipIndex = group.membershipIndex
+            row.unreported = !group.hasReported
             row.identity = Data(group.identity)
             if group.weight != .one { row.weight = group.weight.rawValue }
             return row
@@ -62,6 +66,7 @@ extension HeldMap {
         wire.epochs = map.shards.map(\.epoch)
         wire.blank = map.shardIDs.filter { map[$0].isBlank }.map(\.rawValue)
         wire.pinned = map.pinned.sorted().map(\.rawValue)
+        for (shard, epoch) in map.resetEpochs { wire.resetEpochs[shard.rawValue] = epoch }
         wire.moves = map.moves.map { shard, move in
             var row = Flotilla_V1_MoveRow()
             row.shard = shard.rawValue

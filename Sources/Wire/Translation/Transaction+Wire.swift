@@ -7,7 +7,7 @@ extension KvTransaction {
         var guards: [KeyGuard] = []
         for one in wire.guards {
             guard let condition = KeyCondition(one.condition) else { return nil }
-            guards.append(KeyGuard(one.key.array, condition))
+            guards.append(KeyGuard(one.key.array, condition, absentSince: one.absentSince))
         }
         var steps: [KeyStep] = []
         steps.reserveCapacity(wire.steps.count)
@@ -24,6 +24,7 @@ extension KvTransaction {
         wire.guards = guards.map { one in
             var row = Flotilla_V1_KeyGuard()
             row.key = Data(one.key)
+            row.absentSince = one.absentSince
             if let condition = one.condition.wire { row.condition = condition }
             return row
         }
@@ -221,10 +222,12 @@ extension KvOutcome {
             }
         }
         self.init(answers, time: wire.timeMs, isCarriedOut: wire.carriedOut)
+        readVersion = wire.readVersion
     }
 
     public var wire: Flotilla_V1_TransactionResult {
         var wire = Flotilla_V1_TransactionResult()
+        wire.readVersion = readVersion
         wire.timeMs = time
         wire.carriedOut = isCarriedOut
         wire.steps = answers.map { answer in

@@ -40,6 +40,13 @@ extension ControllerChange {
             let moves = config.map.moves
             if !moves.isEmpty { note("\(moves.count) shards are migrating; `query` shows them") }
         }
+        guard mayLose else { return }
+        note(
+            """
+            Make sure that the lost group's old nodes are stopped, and disable their automatic restart. They fence \
+            themselves only when they reach the controller. Until then they can return old values and acknowledge \
+            writes that will be lost.
+            """)
     }
 }
 

@@ -146,6 +146,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     // MARK: - Moves
 
     private func checkMigration(of shard: UInt32, to gid: UInt64, at version: UInt32) async throws {
+        if let refusal = node.fence.refusal(of: ShardID(shard)) { throw KvError(.unavailable, refusal.message) }
         let (source, target) = (try node.activeVersion(), ClusterVersion(reported: version))
         guard target < source else { return }
         let record = try await node.read { [node] in try GroupReader(node.layout, in: $0).record(ShardID(shard)) }
