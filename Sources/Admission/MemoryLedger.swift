@@ -16,6 +16,10 @@ public final class MemoryLedger: Sendable {
 
     public var held: Int { account.withLock { $0.held } }
 
+    package var holderBytesMax: Int { account.withLock { $0.holderBytesMax } }
+
+    package var isHalfFull: Bool { account.withLock { $0.held >= $0.bytesMax / 2 } }
+
     public func isFull(for holder: MemoryAccount.Holder) -> Bool { account.withLock { $0.isFull(for: holder) } }
 
     /// Whether no more should be made for this holder now. Who holds most makes room for one who holds less, as in `take`.

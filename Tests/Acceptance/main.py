@@ -27,6 +27,7 @@ import overload_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
+import redis_pipeline_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401

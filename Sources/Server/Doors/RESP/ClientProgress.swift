@@ -19,7 +19,7 @@ package struct ClientProgress: Sendable {
     package func standsStill(since before: ClientProgress) -> Bool {
         let takesNothing =
             before.isOwed && isOwed && takenWrites == before.takenWrites
-            && takenBytes - before.takenBytes < Self.bytesMin
+            && takenBytes - before.takenBytes < Self.bytesMin && receivedBytes - before.receivedBytes < Self.bytesMin
         let saysNothing =
             before.isHalfSent && isHalfSent && receivedBytes - before.receivedBytes < Self.bytesMin
         return takesNothing || saysNothing

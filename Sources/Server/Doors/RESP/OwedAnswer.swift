@@ -9,10 +9,14 @@ final class OwedAnswer {
     let isMuted: Bool
     var answer: RESPValue?
     var watched: KvTransaction?
-    /// What another node may be asked, if this one can't.
+    /// Kept so that the command can be forwarded, or a read repeated.
     var asked: KvTransaction?
     var stamp: SessionStamp?
     var isCarriedOut = false
+    /// `ReadOrder` has yet to accept its result.
+    var isConcurrentRead: Bool = false
+    /// Why this node could not serve the read, if another node may.
+    var refusal: KvError?
     /// Of the protocol, as the command came.
     var version = 2
     /// What `AnswerLoad` has of the answer.

@@ -7,6 +7,8 @@ final class RedisArrivals: ResponseSink {
     struct Arrival {
         var number: Int
         var finish: RedisConnection.Finish
+        /// The evaluation of a later command began before this one finished.
+        var wasOvertaken: Bool
     }
 
     private struct State {
@@ -27,6 +29,7 @@ final class RedisArrivals: ResponseSink {
     /// Of a pipeline's commands.
     private static let usualCount = 16
     private let state = Mutex(State())
+    private let lastEvaluated: Atomic<Int> = Atomic(0)
     private let load: AnswerLoad
     private let tell: @Sendable () -> Void
 
@@ -47,7 +50,11 @@ final class RedisArrivals: ResponseSink {
         count(Int(response.id), .outcome(result))
     }
 
-    func isFull(for id: UInt64) -> Bool { load.isFull }
+    /// Called just before a read is evaluated in submission order, and not when a postponed read resumes.
+    func isFull(for id: UInt64) -> Bool {
+        lastEvaluated.store(Int(id), ordering: .sequentiallyConsistent)
+        return load.isFull
+    }
 
     /// `add` for what `AnswerLoad` doesn't have yet.
     func count(_ number: Int, _ finish: RedisConnection.Finish) {
@@ -57,7 +64,8 @@ final class RedisArrivals: ResponseSink {
 
     func add(_ number: Int, _ finish: RedisConnection.Finish) {
         let tells = state.withLock { state in
-            state.list.append(Arrival(number: number, finish: finish))
+            let wasOvertaken: Bool = lastEvaluated.load(ordering: .sequentiallyConsistent) > number
+            state.list.append(Arrival(number: number, finish: finish, wasOvertaken: wasOvertaken))
             guard !state.isToldOf else { return false }
             // What is long makes room as soon as it has left, and where each has to be read from the disk, it takes long.
             let waits = state.gatheringSince.map { HostClock.nanoseconds() < $0 + Self.gatheringMax } ?? false

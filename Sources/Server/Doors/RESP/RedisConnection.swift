@@ -10,9 +10,8 @@ internal import Telemetry
 /// One connection of a Redis client, on its event loop: commands go to the group as they come, and their answers leave in the
 /// same order.
 ///
-/// A client may rely on its commands being carried out one after the other. Writes that follow each other take their order
-/// from the log, and reads don't disturb each other: these are on their way together. Where one kind follows the other, it
-/// waits. What has to be tried again may be overtaken; docs/guides/redis.md says by what.
+/// Commands take effect in the order in which they were sent. Consecutive local writes run concurrently because the log
+/// orders them, and consecutive local reads because `ReadOrder` does. Every other command waits for those before it.
 final class RedisConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -20,16 +19,14 @@ final class RedisConnection: ChannelInboundHandler {
     /// Commands that aren't answered yet; beyond that none is read.
     private static let answersMax = 1_024
     /// Bytes of answers that may be on their way at once.
-    private static let answerBytesMax = 16 << 20
-    /// Commands that other nodes carry out at once: nobody knows how long their answers will be.
-    private static let askedMax = 16
+    static let answerBytesMax = 16 << 20
     /// So many `GET`s in a row are read as one. What comes behind them waits, which for a few isn't worth it.
     private static let getsTogether = 4...256
     private static let get = Array("GET".utf8)
     /// A thousand shorter answers are next to nothing.
     private static let countedBytesMin = 4 << 10
     /// An argument of more is only taken in while there is room for it.
-    private static let freeBytes = 64 << 10
+    static let freeBytes = 64 << 10
     /// A client that holds more than `freeBytes` here, and stands still for so long, is closed.
     private static let stallMax: TimeAmount = .seconds(30)
     /// Beside the numbers of a gRPC port's connections, which count up from 1, and HTTP's, which have the highest bit.
@@ -41,7 +38,6 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     private typealias Owed = OwedAnswer
-    private enum Kind { case reads, writes, alone }
 
     enum Finish: Sendable {
         case outcome(Result<KvOutcome, KvError>)
@@ -66,24 +62,24 @@ final class RedisConnection: ChannelInboundHandler {
         }
     }
 
-    private let desk: RedisDesk
+    let desk: RedisDesk
     private let gate: ConnectionGate
     /// While the connection is open: it holds this one.
-    private var arrivals: RedisArrivals?
-    private var decoder = CommandDecoder()
-    private var conversation: Conversation
-    private var isOpen = false
+    var arrivals: RedisArrivals?
+    var decoder = CommandDecoder()
+    var conversation: Conversation
+    var isOpen = false
     /// Under which the gate knows it.
     private var number: ConnectionTable.Number?
     private let id: Int64
-    private let holder: MemoryAccount.Holder
-    private let load: AnswerLoad
+    let holder: MemoryAccount.Holder
+    let load: AnswerLoad
     private let isFull: @Sendable () -> Bool
 
     /// Of commands whose answers have not left, in their order.
-    private var owed: Deque<Owed> = []
+    var owed: Deque<OwedAnswer> = []
     /// The number of the first of them.
-    private var first = 0
+    var first = 0
     /// Commands on their way, all of one kind.
     private var running = 0
     private var kind = Kind.alone
@@ -93,15 +89,15 @@ final class RedisConnection: ChannelInboundHandler {
     private var words: [[UInt8]] = []
     /// Keys of `GET`s that are read as one. Those that are left afterwards come before what the decoder has.
     private var gets: ArraySlice<[UInt8]> = []
-    /// Writes that were refused here, by their numbers: other nodes are asked, one after the other.
-    private var refused: [Int: KvError] = [:]
+    /// Commands that were refused here, by their numbers: other nodes are asked, one after the other.
+    var refused: [Int: KvError] = [:]
     /// Nobody knows whether an earlier write is still on its way.
     private var hasLostTrack = false
     private var heardAt: UInt64 = 0
     /// The last write had to wait for its turn: others would overtake it.
-    private var isHeldUp = false
+    var isHeldUp = false
     /// No more commands are taken.
-    private var isEnding = false
+    var isEnding = false
     /// The client has ended its side: nothing comes after what is here.
     private var hasHeardAll = false
     private var isReading = true
@@ -113,12 +109,19 @@ final class RedisConnection: ChannelInboundHandler {
     /// About how long an answer is, by those that came last.
     private var answerBytes = 1 << 20
     /// Of answers that have been written, and haven't reached the system.
-    private var leaving = 0
+    var leaving = 0
     private var held = 0
     private var progress = ClientProgress()
     private var writtenBytes = 0
     private var stallTimer: Scheduled<Void>?
     private var origin = SessionOrigin.unknown
+    var readOrder: ReadOrder = ReadOrder()
+    var backlog: PipelineBacklog = PipelineBacklog()
+    var chunksLeft: Int = 0
+    /// The reply bytes that the client had accepted when the last completed probe began.
+    var blockedAtBytes: Int?
+    /// A timer of `readsAhead` or `continueBacklog` is pending.
+    var (isProbing, isYielding): (Bool, Bool) = (false, false)
 
     init(_ desk: RedisDesk, _ gate: ConnectionGate) {
         self.desk = desk
@@ -156,6 +159,7 @@ final class RedisConnection: ChannelInboundHandler {
         (isOpen, conversation) = (false, Conversation(id: id, password: desk.password))
         arrivals = nil
         (owed, next, decoder, gets, refused) = ([], nil, CommandDecoder(), [], [:])
+        backlog = PipelineBacklog()
         hold(0)
         stallTimer?.cancel()
         context.fireChannelInactive()
@@ -169,11 +173,7 @@ final class RedisConnection: ChannelInboundHandler {
         guard !isEnding else { return }
         let arrived = unwrapInboundIn(data)
         progress.receivedBytes += arrived.readableBytes
-        arrived.withUnsafeReadableBytes { decoder.receive($0) }
-        if heldBytes > Self.freeBytes, desk.memory.refuses(holder) {
-            add(.error("OOM the client memory budget is exhausted; retry later"))
-            isEnding = true
-        }
+        arrived.withUnsafeReadableBytes { buffer($0, context) }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -195,23 +195,27 @@ final class RedisConnection: ChannelInboundHandler {
         context.fireChannelWritabilityChanged()
     }
 
-    private func work(_ context: ChannelHandlerContext) {
+    func work(_ context: ChannelHandlerContext) {
         // What is written may say at once that there is room again.
         guard !isWorking else { return }
         isWorking = true
         defer { isWorking = false }
+        chunksLeft = Self.chunksPerTurn
         while true {
             let hasMore = take(context)
             send(context)
             guard hasMore, hasRoom(context) else { break }
         }
+        repeatReads()
+        continueBacklog(context)
         if isInUse == owed.isEmpty, let number {
             isInUse = !owed.isEmpty
             if isInUse { gate.begin(number) } else { gate.end(number) }
         }
         // Nothing is understood behind a command that goes alone, however much comes.
-        let isBackedUp = next != nil || running > 0 && kind == .alone && decoder.heldBytes > Self.freeBytes
-        read(isEnding || hasRoom(context) && !isBackedUp, context)
+        let isBackedUp =
+            next != nil || !backlog.isEmpty || running > 0 && kind == .alone && decoder.heldBytes > Self.freeBytes
+        read(isEnding || hasRoom(context) && !isBackedUp || readsAhead(context), context)
         hold(heldBytes)
         if holdsMuch { watch(context) }
     }
@@ -232,7 +236,7 @@ final class RedisConnection: ChannelInboundHandler {
         }
     }
 
-    private func look(_ context: ChannelHandlerContext) -> ClientProgress {
+    func look(_ context: ChannelHandlerContext) -> ClientProgress {
         var found = progress
         let waiting = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)
         found.takenBytes = writtenBytes - (waiting ?? 0)
@@ -290,9 +294,9 @@ final class RedisConnection: ChannelInboundHandler {
         guard running == 0 || kind != .alone else { return nil }
         do throws(ProtocolError) {
             var words = gets.popFirst().map { [Self.get, $0] }
-            if words == nil { (gets, words) = ([], try decoder.next(isKnown: conversation.isKnown)) }
+            if words == nil { (gets, words) = ([], try decodeCommand()) }
             guard let words else {
-                isEnding = hasHeardAll
+                isEnding = hasHeardAll && backlog.isEmpty
                 return nil
             }
             self.words = words
@@ -313,9 +317,9 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     /// Of what has come and isn't on its way yet.
-    private var heldBytes: Int {
+    var heldBytes: Int {
         let parked = next.map { max($0.turn.payloadBytes, words.reduce(0) { $0 + $1.count }) } ?? 0
-        return gets.reduce(decoder.heldBytes + conversation.heldBytes + parked) { $0 + $1.count }
+        return gets.reduce(backlog.byteCount + decoder.heldBytes + conversation.heldBytes + parked) { $0 + $1.count }
     }
 
     /// What the process counts for this client.
@@ -329,7 +333,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     private func mayStart(_ wanted: Kind) -> Bool {
         guard running > 0 else { return true }
-        return wanted == kind && wanted != .alone && !isHeldUp
+        return wanted == kind && wanted != .alone && !isHeldUp && !readOrder.isBlocked
             && running < Self.answerBytesMax / max(answerBytes, 1_024)
     }
 
@@ -346,17 +350,17 @@ final class RedisConnection: ChannelInboundHandler {
             isEnding = true
         case .take(let transaction, var stamp, let reading):
             let isElsewhere = desk.isElsewhere(transaction.steps[0].key)
-            // Nothing keeps writes to other nodes in their order.
-            var kind = transaction.isRead ? Kind.reads : isElsewhere ? .alone : .writes
-            if !reading.questions.isEmpty { kind = .alone }
-            guard mayStart(kind), !isElsewhere || running < Self.askedMax else { return false }
+            let kind: Kind = reading.questions.isEmpty ? kind(of: transaction, isElsewhere: isElsewhere) : .alone
+            guard mayStart(kind) else { return false }
             // Large writes would fill with themselves the room that they need to be passed on.
-            if desk.proxy != nil, running > 0, load.isHalfFull { return false }
+            if desk.proxy != nil || kind == .reads, running > 0, load.isHalfFull { return false }
             stamp?.origin = origin.rawValue
             let one = Owed(reading: reading, key: transaction.steps[0].key, isMuted: isMuted)
-            if desk.proxy != nil, !isElsewhere { (one.asked, one.stamp) = (transaction, stamp) }
+            one.isConcurrentRead = kind == .reads
+            if kind == .reads || desk.proxy != nil && !isElsewhere { (one.asked, one.stamp) = (transaction, stamp) }
             keep(turn, for: one)
             let number = begin(kind, one)
+            if kind == .reads { readOrder.start(number) }
             guard !isElsewhere, let arrivals else { return ask(transaction, stamp, teller(number)) }
             isHeldUp = !desk.front.transact(transaction, stamp, id: UInt64(number), reply: arrivals, in: &submission)
         case .scatter(let parts, let reading):
@@ -424,7 +428,9 @@ final class RedisConnection: ChannelInboundHandler {
 
     /// What other nodes may be asked is kept here until it is answered, which may take seconds.
     private func keep(_ turn: Conversation.Turn, for one: Owed) {
-        guard desk.proxy != nil, case let bytes = turn.payloadBytes, bytes >= Self.countedBytesMin else { return }
+        guard desk.proxy != nil || one.isConcurrentRead, case let bytes = turn.payloadBytes,
+            bytes >= Self.countedBytesMin
+        else { return }
         // It isn't in the decoder any more.
         hold(heldBytes)
         one.bytes += bytes
@@ -447,7 +453,7 @@ final class RedisConnection: ChannelInboundHandler {
         { [arrivals] in arrivals?.count(number, .outcome($0)) }
     }
 
-    private func add(_ answer: RESPValue, isMuted: Bool = false) {
+    func add(_ answer: RESPValue, isMuted: Bool = false) {
         let one = Owed(isMuted: isMuted)
         (one.answer, one.version) = (answer, conversation.version)
         let bytes = answer.payloadBytes
@@ -465,23 +471,22 @@ final class RedisConnection: ChannelInboundHandler {
     private func arrive(_ context: ChannelHandlerContext) {
         let now = HostClock.nanoseconds()
         for arrival in arrivals?.take() ?? [] where owed.indices.contains(arrival.number - first) {
-            finished(arrival.number, arrival.finish, at: now)
+            if acceptsRead(arrival) { finished(arrival.number, arrival.finish, at: now) }
         }
-        passOnRefused(at: now)
+        passOnRefused()
         if isOpen { work(context) }
     }
 
     /// Once nothing else is on its way: nothing keeps writes to other nodes in their order.
-    private func passOnRefused(at now: UInt64) {
+    func passOnRefused() {
         while running == refused.count, let (number, error) = refused.min(by: { $0.key < $1.key }) {
             refused[number] = nil
             let one = owed[number - first]
-            let slot = Slot.of(one.key)
-            let isOvertaken = owed[(number - first)...].contains { $0.isCarriedOut && Slot.of($0.key) == slot }
+            let isOvertaken: Bool = owed[(number - first)...].contains(where: \.isCarriedOut)
             if let asked = one.asked.take(), !isOvertaken, !hasLostTrack {
                 _ = ask(asked, one.stamp, teller(number))
             } else {
-                finished(number, .outcome(.failure(error)), at: now)
+                finished(number, .outcome(.failure(error)), at: HostClock.nanoseconds())
             }
         }
     }
@@ -512,14 +517,8 @@ final class RedisConnection: ChannelInboundHandler {
                 }
             }
         case .outcome(.failure(let error)):
-            if let asked = one.asked, error.code.leavesItToOthers {
-                isHeldUp = true
-                if kind == .reads {
-                    one.asked = nil
-                    _ = ask(asked, one.stamp, teller(number))
-                } else {
-                    refused[number] = error
-                }
+            if one.asked != nil, desk.forwards(after: error) {
+                (isHeldUp, refused[number]) = (true, error)
                 return
             }
             if error.code == .outcomeUnknown { (isEnding, hasLostTrack) = (true, true) }
@@ -574,6 +573,7 @@ final class RedisConnection: ChannelInboundHandler {
                 load.remove(given)
                 own.value.leaving -= count
                 own.value.progress.takenWrites += 1
+                own.value.repeatReads()
                 own.value.closeIfDone(bound.value)
             }
         }

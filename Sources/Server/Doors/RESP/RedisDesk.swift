@@ -53,6 +53,12 @@ final class RedisDesk: Sendable {
 
     // MARK: - Refusals
 
+    /// Whether a command that this node refused goes to the proxy, which waits out freezes, elections and overload.
+    func forwards(after error: KvError) -> Bool {
+        guard proxy != nil, error != GroupFront.crowded else { return false }
+        return error.code.leavesItToOthers || error.code == .busy || error.code == .unavailable
+    }
+
     /// An election takes less. Clients that are told that there is no leader try three times and give up.
     private static let leaderPatience: Duration = .seconds(2)
 
