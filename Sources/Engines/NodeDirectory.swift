@@ -186,7 +186,22 @@ public final class NodeDirectory: Sendable {
     }
 
     /// Opens the engine that the identity names. Some need room to open.
-    public func openEngine() throws(EngineError) -> any StorageEngine {
+    public func openEngine() throws(EngineError) -> any StorageEngine { try openEngine(validate: { _ in }) }
+
+    /// - Parameter validate: checks a member's rows on a read-only engine, before any file changes.
+    package func openEngine(
+        validate: (any StorageEngine) throws(EngineError) -> Void
+    ) throws(EngineError) -> any StorageEngine {
+        guard identity.hasJoined == true, identity.engine != .memory else { return try openUnverifiedEngine() }
+        return try givingRoom { () throws(EngineError) in
+            try identity.engine.openVerified(enginePath) { (reader) throws(EngineError) in
+                try validate(reader)
+                try raiseFormat(to: DirectoryIdentity.formatInitial)
+            }
+        }
+    }
+
+    private func openUnverifiedEngine() throws(EngineError) -> any StorageEngine {
         // First: an earlier program would misread what a crash leaves from now on.
         try raiseFormat(to: DirectoryIdentity.formatInitial)
         return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath) }
@@ -317,7 +332,7 @@ public final class NodeDirectory: Sendable {
     /// The engine of a directory that `make` or `makeCopy` began.
     public func makeEngine() throws(EngineError) -> any StorageEngine {
         try makeDirectories(enginePath)
-        return try openEngine()
+        return try openUnverifiedEngine()
     }
 
     /// Writes the identity of a directory that `make` or `makeCopy` began, once its engine is complete.

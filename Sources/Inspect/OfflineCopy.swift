@@ -90,7 +90,7 @@ public enum OfflineCopy {
     private static func copy(
         _ source: NodeDirectory, _ target: NodeDirectory, _ progress: (Progress) -> Void
     ) throws(EngineError) -> Progress {
-        let from = try source.identity.engine.open(source.enginePath, readOnly: true)
+        let from = try source.identity.engine.openCheckingPages(source.enginePath)
         let to = try target.makeEngine()
         let view = try from.snapshot()
         defer { view.close() }

@@ -4,6 +4,7 @@ import signal
 from pathlib import Path
 
 from checks import check
+from damage_sweep import sweep
 from harness import Cluster, require
 
 
@@ -22,3 +23,10 @@ def missing_current_file_is_refused_without_changes(engine):
         saved.rename(files / "CURRENT")
         node.start()
         require(cluster.get("k") == "v", "the key is lost")
+
+
+@check(engines=["rocksdb", "lmdb", "sqlite"])
+def every_missing_or_truncated_file_gives_all_data_or_a_clear_error(engine: str) -> None:
+    """scripts/damage-sweep adds bit flips and a larger directory."""
+    outcomes = sweep(engine, restarts=1, value_bytes=100, flips=0)
+    require(outcomes["refused"] > 0 and outcomes["complete"] > 0, f"{outcomes}")

@@ -14,7 +14,12 @@ func readDamaged(_ kind: EngineKind, _ directory: String, seed: UInt64) -> Strin
     let content = KnownContent(seed: seed)
     var stage = "open"
     do {
-        let engine = try kind.open(directory)
+        let engine = try kind.openVerified(directory) { (reader) throws(EngineError) in
+            // A node checks this against its family table.
+            if let lost = Set(KnownContent.families).subtracting(try reader.families()).first {
+                throw .familyMissing(lost)
+            }
+        }
         stage = "read"
         var finding = try content.read(engine, added: false)
         if finding == .right {

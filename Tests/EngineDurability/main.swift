@@ -62,7 +62,7 @@ for kind in engines {
     if only == nil || only == "damage" {
         let report = try DamageCampaign(kind, seed: seed).run(flips: 2 * rounds)
         for one in report.cases where one.verdict > .refused { note(one.description) }
-        isWell = isWell && report.count(.wrong) == 0
+        isWell = isWell && report.cases.allSatisfy { $0.verdict <= .refused }
         for row in report.table { note(row) }
         say("\(kind) damage: \(report.summary)")
     }

@@ -12,6 +12,8 @@ public struct DamageCampaign: Sendable {
         case lost
         /// Something was read that nobody has written.
         case wrong
+        /// Opening was refused, but a file changed.
+        case modified
         case crashed
         case hung
 
@@ -92,11 +94,13 @@ public struct DamageCampaign: Sendable {
     }
 
     private func look(_ copy: String) throws -> (Verdict, String) {
+        let before: [String: Data] = try fileContents(of: copy)
         let outcome = try ChildProgram.run(["read", kind.rawValue, copy, "\(seed)"], seconds: 30)
         let answer = String(outcome.lines.last ?? "")
         switch outcome.end {
         case .timedOut, .signalled(SIGXCPU): return (.hung, "no end in time")
         case .exited(0):
+            if answer.hasPrefix("refused open"), try fileContents(of: copy) != before { return (.modified, answer) }
             let word = answer.prefix { $0 != " " }
             return (Verdict(rawValue: String(word)) ?? .crashed, answer)
         case .signalled, .exited: return (.crashed, "\(outcome.end)")

@@ -47,12 +47,15 @@ public struct KnownContent: Sendable {
                 if batch.count == 20 || batch.byteCount > 100_000 {
                     try engine.write(batch, durability: .synced)
                     batch.removeAll()
+                    // Two tables in one level.
+                    if row < Self.smallRows / 2 { try engine.compact() }
                 }
             }
             try engine.write(batch, durability: .synced)
         }
         try engine.compact()
         for family in Self.families {
+            if kind == .rocksdb, family.rawValue % 2 == 1 { try Self.startWALFile(engine) }
             var batch = WriteBatch()
             for row in 0..<Self.smallRows + Self.largeRows {
                 if Self.isWrittenAgain(row) { batch.put(family, key: key(row), value: value(family, row, 2)) }
@@ -62,6 +65,12 @@ public struct KnownContent: Sendable {
         }
         if killed { kill(getpid(), SIGKILL) }
         try engine.close()
+    }
+
+    /// Dropping a family makes RocksDB switch to a new WAL file without flushing the other families.
+    public static func startWALFile(_ engine: any StorageEngine) throws {
+        try engine.createFamily(FamilyID(99))
+        try engine.dropFamily(FamilyID(99))
     }
 
     /// Rows that a second writing adds, to see that damage doesn't spread.

@@ -282,7 +282,7 @@ extension NumberedBatches {
 
     /// Checks, writes one more batch, and checks again after reopening: the directory must work on.
     public func checkAndGoOn(_ kind: EngineKind, _ directory: String, _ promises: Promises) throws -> Int {
-        var engine = try kind.open(directory)
+        var engine = try promises.isReady ? kind.openVerified(directory) : kind.open(directory)
         let head = try check(engine, promises)
         for family in Self.lasting { try engine.createFamily(family) }
         // What was logged and not carried out must be carried out, as from any log.
@@ -298,7 +298,7 @@ extension NumberedBatches {
         try engine.write(batch(head + 1), durability: .synced)
         onward.head = head + 1
         try engine.close()
-        engine = try kind.open(directory)
+        engine = try kind.openVerified(directory)
         let next = try check(engine, onward)
         try engine.close()
         if next != head + 1 { throw BrokenRule("batch \(next) follows batch \(head)") }

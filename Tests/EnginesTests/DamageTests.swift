@@ -14,8 +14,8 @@ import Testing
         }
         expectNone(.wrong)
         expectNone(.hung)
-        // LMDB trusts the page numbers and offsets that it finds.
-        if kind != .lmdb { expectNone(.crashed) }
+        expectNone(.crashed)
+        expectNone(.modified)
         expectNone(.lost)
         #expect(report.count(.right) + report.count(.refused) > report.cases.count / 2, "\(report.summary)")
     }

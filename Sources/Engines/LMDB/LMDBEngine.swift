@@ -47,6 +47,10 @@
             isReadOnly = readOnly
             let journal = journal.on(path)
             mark = try SyncMark(directory: path, isReadOnly: readOnly)
+            // LMDB would create a new file.
+            if mark.found > 0, fileBytes("\(path)/data.mdb") ?? 0 == 0 {
+                throw .corruption(place: "\(path)/data.mdb is missing or empty")
+            }
             let environment = try LMDBEnvironment(path: path, readOnly: readOnly, mapBytes: mapBytes)
             let last = UInt64(environment.lastTransaction)
             guard last >= mark.found else {

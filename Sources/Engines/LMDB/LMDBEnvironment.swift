@@ -190,7 +190,7 @@
         let raw: OpaquePointer
         let path: String
 
-        private static let droppedName = "!dropped"
+        static let droppedName = "!dropped"
 
         func openDatabase(_ name: String, create: Bool) throws(EngineError) -> MDB_dbi {
             var dbi: MDB_dbi = 0

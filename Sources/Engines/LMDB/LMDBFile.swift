@@ -7,7 +7,7 @@
     /// mdb.c): two meta pages, then pages of the same size. Database 0 is the list of free pages: under the number of a
     /// transaction the pages that it freed, a count before them.
     package struct LMDBFile {
-        private enum Layout {
+        enum Layout {
             static let pageHeader = 16
             // Of a meta page, whose content follows the page header.
             static let pageBytes = pageHeader + 24
@@ -31,25 +31,33 @@
         private let path: String
         private let descriptor: CInt
         private let fileBytes: UInt64
-        private let pageBytes: Int
+        let pageBytes: Int
         /// Of the newest meta page.
-        private let lastPage: UInt64
+        let lastPage: UInt64
         private let freeRoot: UInt64
         private let freeDepth: UInt16
+        let meta: [UInt8]
 
         /// Refuses a file that is shorter than its own account, and before a writer (`isWritten`) also a list of free
         /// pages that can't be right: LMDB writes wherever that list says.
         ///
         /// A file of no length is new to a writer: it was made and not yet written when its process died. (What was
         /// there is told by `SYNCED`.) To a reader it is nothing.
-        package static func check(directory: String, isWritten: Bool) throws(EngineError) {
+        ///
+        /// - Parameter deadline: if set, `LMDBTreeCheck` also runs.
+        package static func check(
+            directory: String, isWritten: Bool, treesUntil deadline: ContinuousClock.Instant? = nil
+        ) throws(EngineError) {
             let path = "\(directory)/data.mdb"
+            guard isWritten || fileExists(path) else { throw .corruption(place: "\(path) is missing") }
             guard let bytes = Engines.fileBytes(path), bytes > 0 || !isWritten else { return }
             guard bytes > 0 else { throw .corruption(place: "\(path): is empty") }
             let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else { throw ioError("opening \(path)") }
             defer { close(descriptor) }
-            try LMDBFile(descriptor, path, bytes).check(isWritten: isWritten)
+            let file: LMDBFile = try LMDBFile(descriptor, path, bytes)
+            try file.check(isWritten: isWritten)
+            if let deadline { try LMDBTreeCheck.run(on: file, until: deadline) }
         }
 
         /// Reads the newer of the two meta pages.
@@ -77,6 +85,7 @@
                 throw .corruption(place: "\(path): transactions \(even) and \(odd) are not consecutive")
             }
             let newest = even > odd ? first : second
+            meta = newest
             lastPage = newest.number(Layout.lastPage, as: UInt64.self)
             freeRoot = newest.number(Layout.freeRoot, as: UInt64.self)
             freeDepth = newest.number(Layout.freeDepth, as: UInt16.self)
@@ -108,7 +117,7 @@
 
         // MARK: - The list of free pages
 
-        private func forEachFreePage(_ body: (UInt64) -> Void) throws(EngineError) {
+        func forEachFreePage(_ body: (UInt64) -> Void) throws(EngineError) {
             // An empty tree has no root.
             guard freeRoot != .max else { return }
             guard freeDepth >= 1, freeDepth <= Layout.depthMax else { throw damagedList }
@@ -173,10 +182,10 @@
 
         // MARK: - Reading
 
-        private func damage(_ what: String) -> EngineError { .corruption(place: "\(path): \(what)") }
+        func damage(_ what: String) -> EngineError { .corruption(place: "\(path): \(what)") }
         private var damagedList: EngineError { damage("the list of free pages") }
 
-        private func read(_ page: UInt64, skipping: Int = 0, count: Int) throws(EngineError) -> [UInt8] {
+        func read(_ page: UInt64, skipping: Int = 0, count: Int) throws(EngineError) -> [UInt8] {
             guard page >= 2, page <= lastPage else { throw damagedList }
             return try Self.read(descriptor, path, at: page * UInt64(pageBytes) + UInt64(skipping), count: count)
         }
@@ -206,7 +215,7 @@
 
     extension [UInt8] {
         /// A number of the machine's byte order, as LMDB writes it. The place must be inside.
-        fileprivate func number<Number: FixedWidthInteger & BitwiseCopyable>(
+        func number<Number: FixedWidthInteger & BitwiseCopyable>(
             _ offset: Int, as type: Number.Type
         ) -> Number {
             withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: type) }

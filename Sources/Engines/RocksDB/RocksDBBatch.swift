@@ -6,7 +6,7 @@
     /// two strings, each behind its length. Filled in one pass here and handed over with one call, where the C interface
     /// takes one call for each record.
     package struct RocksDBBatch: ~Copyable {
-        private enum Tag {
+        enum Tag {
             static let logData: UInt8 = 0x03
             static let deletion: UInt8 = 0x04
             static let value: UInt8 = 0x05

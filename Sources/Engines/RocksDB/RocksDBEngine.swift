@@ -32,6 +32,7 @@
         private let mark: SyncMark
         private let progress: Mutex<Progress>
         private let manifest: Mutex<RocksManifest>
+        let recovery: RocksOptions.Recovery
         package let space: Mutex<RocksSpace>
 
         public var kind: EngineKind { .rocksdb }
@@ -43,7 +44,14 @@
                 headroomBytes: UInt64(RocksOptions.familyBufferBytes) * 4, snapshotsMayLinger: true)
         }
 
-        public init(path: String, readOnly: Bool = false) throws(EngineError) {
+        public convenience init(path: String, readOnly: Bool = false) throws(EngineError) {
+            try self.init(path: path, readOnly: readOnly, verified: nil)
+        }
+
+        /// - Parameter verified: the `recovery` of a read-only engine on the same files. It saves one replay of the WAL.
+        init(path: String, readOnly: Bool, verified: RocksOptions.Recovery?) throws(EngineError) {
+            let opened: RocksOpening = try readOnly ? .verified(path) : .writable(path, recovery: verified)
+            recovery = opened.recovery
             self.path = path
             isReadOnly = readOnly
             if !readOnly {
@@ -52,7 +60,6 @@
                 }
             }
             mark = try SyncMark(directory: path, isReadOnly: readOnly)
-            let opened = try RocksOpening(path: path, readOnly: readOnly, mark: mark)
             var initial = State(database: opened.database)
             for (name, family) in opened.families {
                 if let number = Self.number(name) {
@@ -192,6 +199,10 @@
                     return
                 }
                 try space.withLock { (space) throws(EngineError) in try space.check(batch.byteCount) }
+                for operation in batch.operations where operation.kind == .deleteRange || operation.kind == .deleteToEnd
+                {
+                    families[operation.family]?.noteRangeDeletion()
+                }
                 let log = LogMark.encode(progress.withLock { $0.synced })
                 // Used over and over: it keeps its room.
                 let raw = filled.withLock { filled in
@@ -244,6 +255,11 @@
                 if let poison = state.poison { throw .poisoned(poison) }
                 return RocksSnapshot(database, state.families)
             }
+        }
+
+        /// Whether scans of the family need a point lookup per row.
+        package func mayHaveRangeDeletions(_ family: FamilyID) throws(EngineError) -> Bool {
+            try opened().1[family]?.mayHaveRangeDeletions ?? false
         }
 
         // MARK: - Movement

@@ -1,6 +1,7 @@
 #if RocksDB
     internal import CMemtable
     internal import CRocksDB
+    internal import Synchronization
 
     /// Calls a RocksDB function with its error slot and turns what it left there into an `EngineError`.
     func rocksCall<Result>(
@@ -35,21 +36,17 @@
         let raw: OpaquePointer
         let options: OpaquePointer
         private let cache: OpaquePointer
-        /// Removed with the database.
-        private let scratch: String?
 
-        init(raw: OpaquePointer, options: OpaquePointer, cache: OpaquePointer, scratch: String?) {
+        init(raw: OpaquePointer, options: OpaquePointer, cache: OpaquePointer) {
             self.raw = raw
             self.options = options
             self.cache = cache
-            self.scratch = scratch
         }
 
         deinit {
             rocksdb_close(raw)
             rocksdb_options_destroy(options)
             rocksdb_cache_destroy(cache)
-            if let scratch { removeTree(scratch, itself: true) }
         }
     }
 
@@ -59,12 +56,23 @@
         /// RocksDB's own number for it, as in its log.
         let number: UInt32
         private let database: RocksDatabase
+        private let rangeDeletions: Atomic<Bool>
 
         init(raw: OpaquePointer, database: RocksDatabase) {
             self.raw = raw
             number = rocksdb_column_family_handle_get_id(raw)
             self.database = database
+            let properties: UnsafeMutablePointer<CChar>? = rocksdb_property_value_cf(
+                database.raw, raw, "rocksdb.aggregated-table-properties")
+            defer { rocksdb_free(properties) }
+            rangeDeletions = Atomic(properties.map { !String(cString: $0).contains("# range deletions=0;") } ?? true)
         }
+
+        /// False only if no table and no memtable of this family holds a range deletion.
+        var mayHaveRangeDeletions: Bool { rangeDeletions.load(ordering: .acquiring) }
+
+        /// Must be called before the deletion becomes visible to snapshots.
+        func noteRangeDeletion() { rangeDeletions.store(true, ordering: .releasing) }
 
         deinit { rocksdb_column_family_handle_destroy(raw) }
     }
@@ -113,13 +121,11 @@
 
         package static func make(cache: OpaquePointer) -> OpaquePointer { make(cache: cache, .tolerateTail) }
 
-        /// `logDirectory`: where RocksDB's own log of events goes, if not beside the data.
         static func make(
-            cache: OpaquePointer, _ recovery: Recovery, createIfMissing: Bool = true, compress: Bool = true,
-            logDirectory: String? = nil
+            cache: OpaquePointer, _ recovery: Recovery, readOnly: Bool = false, compress: Bool = true
         ) -> OpaquePointer {
             let options = rocksMade(rocksdb_options_create())
-            rocksdb_options_set_create_if_missing(options, createIfMissing ? 1 : 0)
+            rocksdb_options_set_create_if_missing(options, readOnly ? 0 : 1)
             rocksdb_options_set_db_write_buffer_size(options, writeBufferBudgetBytes)
             rocksdb_options_set_write_buffer_size(options, familyBufferBytes)
             rocksdb_options_set_arena_block_size(options, arenaBlockBytes)
@@ -134,7 +140,8 @@
             rocksdb_options_set_info_log_level(options, 2)
             // What flushes and compactions write goes out evenly: a log that is synced meanwhile would wait for all of it.
             rocksdb_options_set_bytes_per_sync(options, 1 << 20)
-            if let logDirectory { rocksdb_options_set_db_log_dir(options, logDirectory) }
+            if readOnly { flotilla_discard_info_log(options) }
+            flotilla_track_wal_files(options)
             // The output of a flush or compaction that a drop cuts off is only found by looking for it.
             rocksdb_options_set_delete_obsolete_files_period_micros(options, leftoverScanMicroseconds)
             // Nobody reads them, and they wake the disk every ten minutes.

@@ -13,50 +13,65 @@
     struct RocksOpening {
         let database: RocksDatabase
         let families: [(name: String, family: RocksFamily)]
+        let recovery: RocksOptions.Recovery
 
-        init(path: String, readOnly: Bool, mark: SyncMark) throws(EngineError) {
-            try Self.requireCurrentFile(path)
+        /// Opens read-only, with a recovery mode that loses no synced write. Changes no file.
+        static func verified(_ path: String) throws(EngineError) -> RocksOpening {
+            let mark: SyncMark = try SyncMark(directory: path, isReadOnly: true)
+            guard fileExists("\(path)/CURRENT") else {
+                throw .corruption(place: "\(path)/CURRENT is missing; restore that file, or replace the node")
+            }
             try RocksManifest.check(path, mark)
-            self = try Self.recover(path, readOnly: readOnly, mark)
+            do throws(EngineError) { return try replay(path, .tolerateTail, synced: mark.found, cause: nil) } catch {
+                guard case .corruption(let place) = error else { throw error }
+                return try replay(
+                    path, .pointInTime, synced: max(mark.found, RocksLog.syncedSequence(in: path)), cause: place)
+            }
+        }
+
+        /// - Parameter recovery: the mode that `verified` chose, if the caller has already run it.
+        static func writable(_ path: String, recovery: RocksOptions.Recovery?) throws(EngineError) -> RocksOpening {
+            if let recovery { return try open(path, readOnly: false, recovery) }
+            let chosen: RocksOptions.Recovery = try isNew(path) ? .tolerateTail : verified(path).recovery
+            return try open(path, readOnly: false, chosen)
         }
 
         /// Without `CURRENT`, RocksDB creates a new database and deletes the existing tables as obsolete. A first start writes
         /// that file before any table or WAL record.
-        private static func requireCurrentFile(_ path: String) throws(EngineError) {
-            guard !fileExists("\(path)/CURRENT") else { return }
-            let hasData: Bool = (directoryEntries(path) ?? []).contains {
+        private static func isNew(_ path: String) throws(EngineError) -> Bool {
+            guard !fileExists("\(path)/CURRENT"), try SyncMark(directory: path, isReadOnly: true).found == 0 else {
+                return false
+            }
+            return !(directoryEntries(path) ?? []).contains {
                 ($0.hasSuffix(".sst") || $0.hasSuffix(".log")) && fileBytes("\(path)/\($0)") != 0
             }
-            guard hasData else { return }
-            throw .corruption(place: "\(path)/CURRENT is missing; restore that file, or replace the node")
         }
 
-        private static func recover(_ path: String, readOnly: Bool, _ mark: SyncMark) throws(EngineError) -> Self {
-            do throws(EngineError) {
-                let opened = try open(path, readOnly: readOnly, .tolerateTail)
-                let reached = rocksdb_get_latest_sequence_number(opened.database.raw)
-                guard reached >= mark.found else { throw lost(path, reached, mark.found, nil) }
-                return opened
-            } catch {
-                guard case .corruption(let place) = error else { throw error }
-                // Reading alone changes nothing, so it may try.
-                let trial: RocksOpening
-                do throws(EngineError) {
-                    trial = try open(path, readOnly: true, .pointInTime, logsElsewhere: readOnly)
-                } catch {
-                    guard case .corruption = error else { throw error }
-                    throw .corruption(place: place)
-                }
-                let reached = rocksdb_get_latest_sequence_number(trial.database.raw)
-                let synced = max(mark.found, RocksLog.syncedSequence(in: path))
-                guard reached >= synced else { throw lost(path, reached, synced, place) }
-                return readOnly ? trial : try open(path, readOnly: false, .pointInTime)
+        /// - Parameter cause: why the stricter recovery mode failed.
+        private static func replay(
+            _ path: String, _ recovery: RocksOptions.Recovery, synced: UInt64, cause: String?
+        ) throws(EngineError) -> RocksOpening {
+            let opened: RocksOpening
+            do throws(EngineError) { opened = try open(path, readOnly: true, recovery) } catch {
+                guard case .corruption = error, let cause else { throw error }
+                throw .corruption(place: cause)
             }
-        }
-
-        private init(database: RocksDatabase, families: [(name: String, family: RocksFamily)]) {
-            self.database = database
-            self.families = families
+            let reached: UInt64 = rocksdb_get_latest_sequence_number(opened.database.raw)
+            guard reached >= synced else { throw lost(path, reached, synced, cause) }
+            var oldest: UInt64 = 0
+            _ = rocksdb_property_int(opened.database.raw, "rocksdb.min-log-number-to-keep", &oldest)
+            let files: [RocksDBWALFile] = try RocksDBWALFile.all(in: path, from: oldest)
+            if let hole = RocksDBWALFile.firstHole(in: files, synced: synced),
+                hole.wasSynced || recovery == .tolerateTail
+            {
+                throw hole.error
+            }
+            // A writable open flushes the WAL, so it finds these range deletions in the tables.
+            for (_, family) in opened.families
+            where files.contains(where: { $0.rangeDeletedFamilies.contains(family.number) }) {
+                family.noteRangeDeletion()
+            }
+            return opened
         }
 
         private static func lost(
@@ -68,37 +83,34 @@
         }
 
         private static func open(
-            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, logsElsewhere: Bool? = nil
+            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery
         ) throws(EngineError) -> RocksOpening {
-            let logsElsewhere = logsElsewhere ?? readOnly
             do throws(EngineError) {
-                return try open(path, readOnly: readOnly, recovery, logsElsewhere: logsElsewhere, compress: true)
+                return try open(path, readOnly: readOnly, recovery, compress: true)
             } catch {
                 // A library that was built without LZ4 says so here.
                 guard case .io(let place, _) = error, place.contains("ompression") else { throw error }
-                return try open(path, readOnly: readOnly, recovery, logsElsewhere: logsElsewhere, compress: false)
+                return try open(path, readOnly: readOnly, recovery, compress: false)
             }
         }
 
         private static func open(
-            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, logsElsewhere: Bool, compress: Bool
+            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, compress: Bool
         ) throws(EngineError) -> RocksOpening {
-            // RocksDB writes a log of events even when it only reads; whoever may not write here has it elsewhere.
-            let scratch = logsElsewhere ? try makeScratchDirectory() : nil
             let cache = rocksMade(rocksdb_cache_create_lru(RocksOptions.blockCacheBytes))
             let options = RocksOptions.make(
-                cache: cache, recovery, createIfMissing: !readOnly, compress: compress, logDirectory: scratch)
+                cache: cache, recovery, readOnly: readOnly, compress: compress)
             do throws(EngineError) {
                 let names = try listFamilies(options, path)
                 let opened = try open(options, path, names, readOnly: readOnly)
-                let database = RocksDatabase(raw: opened.raw, options: options, cache: cache, scratch: scratch)
+                let database = RocksDatabase(raw: opened.raw, options: options, cache: cache)
                 return RocksOpening(
                     database: database,
-                    families: opened.families.map { ($0.0, RocksFamily(raw: $0.1, database: database)) })
+                    families: opened.families.map { ($0.0, RocksFamily(raw: $0.1, database: database)) },
+                    recovery: recovery)
             } catch {
                 rocksdb_options_destroy(options)
                 rocksdb_cache_destroy(cache)
-                if let scratch { removeTree(scratch, itself: true) }
                 throw error
             }
         }

@@ -6,8 +6,8 @@
         private let database: RocksDatabase
         private let families: FamilyMap<RocksFamily>
         private let snapshot: OpaquePointer
-        private let options: OpaquePointer
-        private let isClosed = Atomic<Bool>(false)
+        fileprivate let options: OpaquePointer
+        fileprivate let isClosed = Atomic<Bool>(false)
 
         init(_ database: RocksDatabase, _ families: FamilyMap<RocksFamily>) {
             self.database = database
@@ -96,7 +96,12 @@
         }
     }
 
+    /// RocksDB 7.8's iterator can drop a read error and skip the rest of a level while it applies range deletions
+    /// (facebook/rocksdb#11782 and #11786). This cursor therefore ignores them. In a family that has any, a point
+    /// lookup decides whether each row is still live.
     private final class RocksCursor: Cursor {
+        private let database: RocksDatabase
+        private let checksEachRow: Bool
         private let iterator: OpaquePointer
         private let options: OpaquePointer
         private let owner: RocksSnapshot
@@ -113,6 +118,8 @@
             _ family: RocksFamily, database: RocksDatabase, snapshot: OpaquePointer, owner: RocksSnapshot,
             lower: [UInt8], upper: [UInt8]?, reverse: Bool, _ contents: CursorContents
         ) {
+            self.database = database
+            checksEachRow = family.mayHaveRangeDeletions
             self.contents = contents
             self.family = family
             self.owner = owner
@@ -126,6 +133,7 @@
             // Of a family that is read to its end nothing is read again soon, and what others read stays in the cache.
             if upper == nil { rocksdb_readoptions_set_fill_cache(options, 0) }
             if upper == nil, lower.isEmpty { rocksdb_readoptions_set_readahead_size(options, 1 << 20) }
+            rocksdb_readoptions_set_ignore_range_deletions(options, 1)
             iterator = rocksdb_create_iterator_cf(database.raw, options, family.raw)
             if reverse {
                 if let upper {
@@ -164,6 +172,25 @@
         func next<Result>(
             _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) throws(EngineError) -> Result? {
+            while let key = try advance() {
+                if checksEachRow, try !isLive(key) { continue }
+                return body(key, value())
+            }
+            return nil
+        }
+
+        private func isLive(_ key: UnsafeRawBufferPointer) throws(EngineError) -> Bool {
+            if owner.isClosed.load(ordering: .relaxed) { throw .closed }
+            let found: OpaquePointer? = try rocksCall("reading a range") {
+                rocksdb_get_pinned_cf(database.raw, owner.options, family.raw, key.chars, key.count, $0)
+            }
+            if let found { rocksdb_pinnableslice_destroy(found) }
+            return found != nil
+        }
+
+        /// Moves to the next row within the bounds and returns its key.
+        @inline(__always)
+        private func advance() throws(EngineError) -> UnsafeRawBufferPointer? {
             if isShown {
                 isShown = false
                 if reverse { rocksdb_iter_prev(iterator) } else { rocksdb_iter_next(iterator) }
@@ -180,7 +207,7 @@
                 : upper.map { $0.withUnsafeBytes { compareKeys(keyBytes, $0) >= 0 } } ?? false
             if isOver { return nil }
             isShown = true
-            return body(keyBytes, value())
+            return keyBytes
         }
     }
 #endif

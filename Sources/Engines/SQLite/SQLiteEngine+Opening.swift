@@ -37,8 +37,15 @@
 
         /// The file and its log under other names, so that SQLite makes its -shm file there. A connection that only
         /// reads writes to neither.
-        static func linkIntoScratch(_ original: String) throws(EngineError) -> String {
-            let scratch = try makeScratchDirectory()
+        static func linkIntoScratch(_ original: String, at path: String?) throws(EngineError) -> String {
+            let scratch: String
+            if let path {
+                removeTree(path, itself: true)
+                try makeDirectories(path, isPassing: true)
+                scratch = path
+            } else {
+                scratch = try makeScratchDirectory()
+            }
             do throws(EngineError) {
                 for suffix in ["", "-wal"] where fileExists(original + suffix) {
                     try linkOrCopy(original + suffix, to: "\(scratch)/engine.db\(suffix)")

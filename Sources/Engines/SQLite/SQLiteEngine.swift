@@ -22,7 +22,7 @@
         }
 
         private let path: String
-        private let file: String
+        let file: String
         private let isReadOnly: Bool
         private let busyTimeout: Int32
         private let state: Mutex<State>
@@ -56,7 +56,8 @@
 
         /// - Parameter busyTimeout: how long a write waits for another connection's, in milliseconds.
         package init(
-            path: String, readOnly: Bool = false, busyTimeout: Int32, journal: JournalShape = journalShape
+            path: String, readOnly: Bool = false, busyTimeout: Int32, journal: JournalShape = journalShape,
+            scratchPath: String? = nil
         ) throws(EngineError) {
             let journal = journal.on(path)
             waiting = Mutex(Waiting(overlay: Overlay(journal)))
@@ -68,7 +69,7 @@
             if readOnly, isNew { throw .corruption(place: "\(original) is missing") }
             log = try SQLiteLog(directory: path, file: original, isReadOnly: readOnly)
             // Reading alone would make or change the -shm file, and forgoing that file would miss the log.
-            scratch = readOnly ? try Self.linkIntoScratch(original) : nil
+            scratch = readOnly ? try Self.linkIntoScratch(original, at: scratchPath) : nil
             file = scratch.map { "\($0)/engine.db" } ?? original
             let writer: SQLiteConnection
             let tables: [String]

@@ -90,6 +90,13 @@ public final class InspectedStore {
         try? engine?.close()
     }
 
+    /// Throws if a damaged page of LMDB or SQLite could hide rows from a scan.
+    func checkPages(_ progress: ReadProgress) throws(EngineError) {
+        guard let engineKind, engineKind.lacksPageChecksums else { return }
+        progress.enter("the engine's pages")
+        try engineKind.openCheckingPages("\(path)/engine").close()
+    }
+
     /// The view over all families of a directory.
     var engineSnapshot: (any ReadSnapshot)? { snapshot }
 

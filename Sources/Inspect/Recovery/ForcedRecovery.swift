@@ -31,7 +31,7 @@ public final class ForcedRecovery {
         guard let incarnation = Incarnation(hex: identity.incarnation) else {
             throw .corruption(place: "\(path)/FLOTILLA: incarnation")
         }
-        let engine = try identity.engine.open(directory.enginePath, readOnly: true)
+        let engine = try identity.engine.openCheckingPages(directory.enginePath)
         let view = try engine.snapshot()
         defer { view.close() }
         guard let layout = try FamilyTable.layout(of: identity.groupId, in: view) else {

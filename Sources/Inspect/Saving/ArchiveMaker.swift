@@ -60,6 +60,7 @@ public enum ArchiveMaker {
         _ path: String, _ out: String, _ progress: ReadProgress
     ) throws(EngineError) -> InspectedStore {
         let store = try InspectedStore(path, progress)
+        try store.checkPages(progress)
         guard store.kind == .directory else {
             throw .mismatch("\(path) is a \(store.kind.rawValue) already; name the directory of a stopped node")
         }

@@ -67,6 +67,7 @@ extension StoreVerifier {
                 warn("\(family)", "\(rows) unreferenced rows; the node removes them at its next start")
             }
         }
+        try attempt("the engine's pages") { () throws(EngineError) in try store.checkPages(progress) }
     }
 
     /// Whom `FLOTILLA` names, and whom the engine's rows name.

@@ -97,7 +97,9 @@ final class Node<Machine: StateMachine>: Sendable {
                         id: ReplicaID(options.id), incarnation: incarnation, gid: options.gid,
                         address: options.address, founders: options.cluster, controllers: options.controllers,
                         directory: options.directory))))
-        engine = try directory.openEngine()
+        engine = try directory.openEngine { (reader) throws(EngineError) in
+            try FamilyTable.validate(reader, for: makeMachine())
+        }
         families = try FamilyTable(engine: engine)
         let families = families
         try directory.givingRoom { () throws(EngineError) in try families.sweepUnmapped() }

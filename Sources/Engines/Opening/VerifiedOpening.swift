@@ -1,0 +1,70 @@
+internal import Glibc
+
+/// Opening an engine for writing replays and deletes its WAL. Everything that can refuse a directory therefore runs
+/// first, on a read-only engine.
+extension EngineKind {
+    /// Bounds the page checks of LMDB and SQLite, so that a large store still starts promptly.
+    private static let pageCheckTime: Duration = .seconds(5)
+
+    package var lacksPageChecksums: Bool { self == .lmdb || self == .sqlite }
+
+    /// Verifies a directory that has been written before, then opens it for writing. A refusal changes no file.
+    ///
+    /// - Parameter validate: the caller's own checks. It must not keep the engine or a snapshot.
+    package func openVerified(
+        _ directory: String, validate: (any StorageEngine) throws(EngineError) -> Void = { _ in }
+    ) throws(EngineError) -> any StorageEngine {
+        guard self != .memory else { return try open(directory) }
+        do throws(EngineError) {
+            let reader: any StorageEngine = try openCheckingPages(directory, scratch: "\(directory)/verifying")
+            defer { try? reader.close() }
+            try validate(reader)
+            #if RocksDB
+                if let recovery = (reader as? RocksDBEngine)?.recovery {
+                    try reader.close()
+                    return try RocksDBEngine(path: directory, readOnly: false, verified: recovery)
+                }
+            #endif
+        } catch {
+            throw error.addingRemedy
+        }
+        return try open(directory)
+    }
+
+    /// Opens read-only, and checks the page structure of an engine that has no page checksums.
+    ///
+    /// - Parameter scratch: a path for temporary hard links; by default they go to `TMPDIR`.
+    package func openCheckingPages(_ directory: String, scratch: String? = nil) throws(EngineError) -> any StorageEngine
+    {
+        #if LMDB
+            if self == .lmdb {
+                try LMDBFile.check(directory: directory, isWritten: false, treesUntil: .now + Self.pageCheckTime)
+            }
+        #endif
+        #if SQLite
+            if self == .sqlite {
+                let engine: SQLiteEngine = try SQLiteEngine(
+                    path: directory, readOnly: true, busyTimeout: SQLiteConnection.busyTimeout, scratchPath: scratch)
+                try SQLiteIntegrity.check(engine.file, until: .now + Self.pageCheckTime)
+                return engine
+            }
+        #endif
+        return try open(directory, readOnly: true)
+    }
+}
+
+extension EngineError {
+    /// For an error from opening a node's existing files.
+    fileprivate var addingRemedy: EngineError {
+        let remedy: String = "replace this member using an empty directory, or restore from a backup"
+        // SQLite names the hard link that it was given.
+        func original(_ place: String) -> String { place.replacing("/verifying/engine.db", with: "/engine.db") }
+        return switch self {
+        case .corruption(let place) where place.contains("; restore") || place.contains("replace this member"): self
+        case .corruption(let place), .io(let place, ENOENT): .corruption(place: "\(original(place)); \(remedy)")
+        case .familyMissing: .corruption(place: "\(self); \(remedy)")
+        case .io(let place, 0): .io(place: "\(original(place)); if the files are damaged, \(remedy)", errno: 0)
+        default: self
+        }
+    }
+}
