@@ -1,7 +1,4 @@
-"""Damages each file of a node directory in turn and starts the node on it.
-
-Usage: scripts/damage-sweep [--engines a,b] [--flips N] [--seed S]
-"""
+"""Damages each file of a node directory in turn and starts the node on it."""
 
 import argparse
 import hashlib
@@ -15,6 +12,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from harness import MIXED, Cluster, Failure, Node, require, wait_for
+
+REMEDIES: tuple[str, ...] = ("replace", "restore", "choose", "use the newer")
 
 
 def digests(directory: str) -> dict[str, bytes]:
@@ -34,7 +33,8 @@ def variants(data: bytes, flips: int, generator: random.Random) -> Iterator[tupl
         if generator.random() < 0.5:
             # Page and block headers.
             offset = min(offset // 4096 * 4096 + offset % 32, len(data) - 1)
-        yield f"bit {bit} of byte {offset} flipped", data[:offset] + bytes([data[offset] ^ 1 << bit]) + data[offset + 1:]
+        flipped = data[:offset] + bytes([data[offset] ^ 1 << bit]) + data[offset + 1:]
+        yield f"bit {bit} of byte {offset} flipped", flipped
 
 
 def outcome(cluster: Cluster, node: Node, expected: dict[str, str]) -> str:
@@ -43,11 +43,11 @@ def outcome(cluster: Cluster, node: Node, expected: dict[str, str]) -> str:
     Path(node.log).write_text("")
     node.start()
     try:
-        wait_for("a start or a refusal", lambda: node.process.poll() is not None or "listens on" in node.log_text(), pause=0.01)
+        wait_for("the start", lambda: node.process.poll() is not None or "listens on" in node.log_text(), pause=0.01)
         if "listens on" not in node.log_text():
             text = node.log_text()
             require(node.process.returncode == 1, f"exit {node.process.returncode}: {text[-300:]}")
-            require(any(word in text for word in ("replace", "restore", "choose", "use the newer")), f"no remedy: {text}")
+            require(any(word in text for word in REMEDIES), f"no remedy: {text}")
             require(digests(node.directory) == before, f"the refused start changed files: {text}")
             return "refused"
         code, out, error = cluster.cli("kv", "scan", "--limit", "1000000", "-w", "json")
@@ -98,7 +98,7 @@ def sweep(engine: str, restarts: int, value_bytes: int, flips: int, seed: int = 
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/damage-sweep", description="Damages each file of a node directory in turn.")
+    parser = argparse.ArgumentParser(prog="scripts/damage-sweep", description=__doc__)
     parser.add_argument("--engines", default=",".join(MIXED))
     parser.add_argument("--flips", type=int, default=10, help="bit flips per file")
     parser.add_argument("--value-bytes", type=int, default=100_000, help="size of the last 200 values")

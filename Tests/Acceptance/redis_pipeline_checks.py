@@ -36,7 +36,8 @@ def numbers(line: Line, commands: list[str]) -> list[int]:
     line.socket.sendall("".join(f"{command}\r\n" for command in commands).encode())
     replies = [line.answer() for _ in commands]
     replies = [reply[1] if isinstance(reply, tuple) else reply for reply in replies]
-    require(all(reply[1:].isdigit() for reply in replies), f"unexpected replies: {[r for r in replies if not r[1:].isdigit()][:3]}")
+    others = [reply for reply in replies if not reply[1:].isdigit()]
+    require(not others, f"unexpected replies: {others[:3]}")
     return [int(reply[1:]) for reply in replies]
 
 
