@@ -193,11 +193,17 @@ public final class NodeDirectory: Sendable {
         validate: (any StorageEngine) throws(EngineError) -> Void
     ) throws(EngineError) -> any StorageEngine {
         guard identity.hasJoined == true, identity.engine != .memory else { return try openUnverifiedEngine() }
-        return try givingRoom { () throws(EngineError) in
-            try identity.engine.openVerified(enginePath) { (reader) throws(EngineError) in
-                try validate(reader)
-                try raiseFormat(to: DirectoryIdentity.formatInitial)
+        do throws(EngineError) {
+            return try givingRoom { () throws(EngineError) in
+                try identity.engine.openVerified(enginePath) { (reader) throws(EngineError) in
+                    try validate(reader)
+                    try raiseFormat(to: DirectoryIdentity.formatInitial)
+                }
             }
+        } catch {
+            // Verifying SQLite needs a temporary file. A node with a full disk must still start, to accept deletes.
+            guard error.isForWantOfRoom, identity.engine == .sqlite else { throw error }
+            return try openUnverifiedEngine()
         }
     }
 
