@@ -36,6 +36,8 @@ def start_with_clocks(cluster, offsets=None):
         set_clock(node, (offsets or {}).get(node.gid, 0))
         node.start(library | {"CHECK_CLOCK": node.directory + ".clock"})
     cluster.up()
+    # Waits until the groups have activated the version too.
+    cluster.run("upgrade", "finalize")
 
 
 def ask(cluster, *words, gid=100):

@@ -91,7 +91,8 @@ def fencing_stops_the_old_majority_after_group_recover(engine):
 
 @check(["rocksdb"], waits=True)
 def fencing_discards_the_copy_of_a_force_aborted_target(engine):
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=True).up({"FLOTILLA_FAILPOINTS": "before-collect=60000"}) as cluster:
+    held = {"FLOTILLA_FAILPOINTS": "before-collect=60000"}
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=True).up(held) as cluster:
         [source], [target] = cluster.group(100), cluster.group(101)
         cluster.run("kv", "put", "k", "old")
         cluster.move(0, 101)

@@ -19,6 +19,9 @@ import Wire
         map.groups[100]?.weight = .zero
         map.groups[101]?.weight = GroupWeight(rawValue: 2_500)
         map.pinned = [0, 3]
+        map.resetEpochs = [3: 9]
+        map.groups[100]?.membershipIndex = 12
+        map.groups[101]?.hasReported = false
         #expect(HeldMap(HeldMap(map: map).wire) == HeldMap(map: map))
         map.isBalancePending = true
         let hold = MoveHold(id: [5, 6], holder: "a backup", until: 99, waiting: [2: 101])

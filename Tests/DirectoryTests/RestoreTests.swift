@@ -96,7 +96,8 @@ import Testing
             #expect(maps[1]?.number == 0 && maps[2] == old && maps[3] == maps[0])
             let map = try unwrapped(maps[0])
             #expect(map == plan.map && map.number == old.number + 1 && map.clusterID == plan.clusterID)
-            #expect(map.shards == old.shards)
+            #expect(map.shards.map(\.gid) == old.shards.map(\.gid))
+            #expect(map.shards.map(\.epoch) == old.shards.map { $0.epoch + 64 })
             #expect(map.groups[101]?.addresses == ["127.0.0.1:1201"])
             #expect(map.groups.mapValues(\.membershipIndex) == positions)
             // A group whose members have changed since is believed.

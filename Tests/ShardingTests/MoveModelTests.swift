@@ -105,7 +105,13 @@ import Testing
         try expectWhole(world, seed)
     }
 
-    private func expectOneOwner(_ seed: UInt64, aborts: Bool) throws {
+    /// In a single run, every abort may come too late.
+    @Test func someAbortsTakeEffect() throws {
+        #expect(try (UInt64(1)...10).contains { try expectOneOwner($0, aborts: true).rejections > 0 })
+    }
+
+    @discardableResult
+    private func expectOneOwner(_ seed: UInt64, aborts: Bool) throws -> MoveWorld {
         let world = try filled(seed)
         world.isFaulty = true
         for _ in 0..<40 {
@@ -126,13 +132,12 @@ import Testing
         world.isFaulty = false
         // Answers that were lost for good are waited for as long as their questions are given.
         #expect(try world.run(for: 3_600_000) { try settled(world) }, "seed \(seed): \(world.notes.suffix(20))")
-        // Of a run in which some are aborted late, all may have arrived.
-        if aborts, seed == 1 { #expect(world.rejections > 0) }
         try expectWhole(world, seed)
         // What was staged and never mapped is forgotten, whoever leads. An answer that was lost is waited for a minute.
         let isSwept = try world.run(for: 120_000) {
             try world.inOrder.allSatisfy { try $0.replicas.allSatisfy { try $0.reader.undecided().isEmpty } }
         }
         #expect(isSwept, "seed \(seed): something is staged that nobody will map")
+        return world
     }
 }

@@ -266,9 +266,11 @@ public struct MoveDriver: Sendable {
         effects.isKnown = true
         if known.hasRemoved(standing.id, of: standing.membership, identity: identity) { return }
         let isCertain = known.identity == identity || identity.isEmpty
-        keepUp(map, isCertain: isCertain, now)
         // Nodes that were given up must not claim their group again.
-        if !known.hasReported, records.map({ map.hasGivenUp(own, identity: identity, records: $0) }) ?? true { return }
+        let mayReport: Bool =
+            known.hasReported || records.map { !map.hasGivenUp(own, identity: identity, records: $0) } == true
+        keepUp(map, isCertain: isCertain, now)
+        guard mayReport else { return }
         reportGroup(known, now)
         // What the map knows nothing of yet takes no part in moves: it may be forgotten again.
         if isCertain {

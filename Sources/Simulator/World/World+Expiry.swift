@@ -163,10 +163,12 @@ extension World {
 
     private mutating func checkNotEarly(_ shard: ShardID, at time: Milliseconds, in gid: GroupID) throws {
         dropVoidPromises(of: shard, in: gid)
-        for promise in expiries.promises[shard] ?? [] where promise.expiry <= time && now < promise.sentAt + promise.ttl
-        {
+        for promise in expiries.promises[shard] ?? [] {
+            // A shard's clock may catch up with true time at any moment.
+            let due: UInt64 = promise.expiry <= max(time, wallTime) ? now : promise.expiry - UInt64(Self.epoch)
+            guard due < promise.sentAt + promise.ttl else { continue }
             try violate(
-                "a TTL of \(promise.ttl) ms in shard \(shard) expires \(now - promise.sentAt) ms after it was sent")
+                "a TTL of \(promise.ttl) ms in shard \(shard) expires \(due - promise.sentAt) ms after it was sent")
         }
     }
 

@@ -31,6 +31,10 @@ extension World {
             try violate("\(nodes[node].name) is fenced, but its data was not given up")
         }
         if let map = nodes[node].map {
+            // A shard can migrate away and back while a follower lags. Raft keeps that follower from serving it.
+            nodes[node].directory.replacedCopies = nodes[node].directory.replacedCopies.filter {
+                map[$0.shard].gid != layout.gid || $0.epoch < map.resetEpochs[$0.shard] ?? 0
+            }
             for (shard, record) in try GroupReader(layout, in: view).records()
             where record.isOverruled(by: map[shard].gid, epoch: map[shard].epoch, own: layout.gid) {
                 nodes[node].directory.replacedCopies.insert(ShardEpoch(shard: shard, epoch: record.epoch))
