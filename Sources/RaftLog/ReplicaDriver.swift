@@ -66,7 +66,7 @@ public struct ReplicaDriver: Sendable {
 
     public let id: ReplicaID
     public let incarnation: Incarnation
-    private let configuration: Configuration
+    package var configuration: Configuration
     public private(set) var core: RaftCore
     private var clock: GroupClock
     /// What the wall clock showed last.

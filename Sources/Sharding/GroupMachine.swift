@@ -55,8 +55,8 @@ public struct GroupMachine: StateMachine {
     var deletions: DeletionHistory = DeletionHistory()
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
-    /// Reports each shortened expiry to the simulator's model, since no reply does.
-    package var observeTrim: (@Sendable (LogIndex, _ key: [UInt8], _ expiry: Milliseconds) -> Void)?
+    /// If not `nil`, collects the expiries that each entry shortened. The simulator needs them, and no reply has them.
+    package var trims: [LogIndex: [(key: [UInt8], expiry: Milliseconds)]]?
 
     /// A known defect that is put back, for the simulator to find.
     package var plant: Plant?
@@ -106,10 +106,10 @@ public struct GroupMachine: StateMachine {
     public init() {}
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
-        let (plant, observeTrim) = (plant, observeTrim)
+        let (plant, trims) = (plant, trims)
         self = GroupMachine()
         self.plant = plant
-        self.observeTrim = observeTrim
+        self.trims = trims
         version = try ClusterVersion(in: context)
         deletions = try DeletionHistory(in: context)
         hasPadding = try context.stateRow(PaddedExpiry.flagKey) != nil

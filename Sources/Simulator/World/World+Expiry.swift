@@ -2,7 +2,6 @@ internal import Engines
 internal import Keyspace
 internal import RaftLog
 internal import Sharding
-internal import Synchronization
 
 /// What clients were promised about TTLs, in true time.
 struct ExpiryModel {
@@ -22,12 +21,6 @@ struct ExpiryModel {
     var lastUntrusted: [GroupID: UInt64] = [:]
 }
 
-/// Connects a replica's `Sendable` callbacks to the world.
-final class ReplicaProbe: Sendable {
-    let version: Mutex<ClusterVersion> = Mutex(.v2)
-    let trims: Mutex<[LogIndex: [(key: [UInt8], expiry: Milliseconds)]]> = Mutex([:])
-}
-
 /// Expiry as a node executes it, its faults, and its invariants.
 extension World {
     /// A corrected clock counts as wrong for this long.
@@ -37,23 +30,17 @@ extension World {
 
     // MARK: - Nodes
 
-    /// Returns the driver's configuration for a group's replica that starts.
-    mutating func configureExpiry(_ machine: inout GroupMachine, on node: Int) -> ReplicaDriver.Configuration {
-        let probe: ReplicaProbe = ReplicaProbe()
-        nodes[node].probe = probe
-        machine.observeTrim = { index, key, expiry in
-            probe.trims.withLock { $0[index, default: []].append((key, expiry)) }
-        }
-        var configuration: ReplicaDriver.Configuration = knobs.driver
-        configuration.timing = { GroupCommand.timed($0, at: $1, version: probe.version.withLock { $0 }) }
+    /// Call it when a group's replica starts.
+    mutating func startExpiry(_ machine: inout GroupMachine, on node: Int) {
+        machine.trims = [:]
         after(250, on: node) { try $0.trimPadding(on: node) }
-        return configuration
     }
 
     /// Runs before each round of a replica.
     mutating func observeClocks(_ node: Int, _ shell: ReplicaShell) {
-        guard shell.driver.core.isLeader, let replica = shell as? SimulatedReplica<GroupMachine> else { return }
-        nodes[node].probe.version.withLock { $0 = replica.machine.version }
+        guard let version = (shell as? SimulatedReplica<GroupMachine>)?.machine.version else { return }
+        shell.driver.configuration.timing = { GroupCommand.timed($0, at: $1, version: version) }
+        guard shell.driver.core.isLeader else { return }
         let group: [Int] = groups[nodes[node].group].nodes
         let voters: [ReplicaID] = shell.driver.core.membership.voters
         for member in group where nodes[member].clockOffset != 0 {
@@ -98,7 +85,7 @@ extension World {
         let gid: GroupID = nodes[node].group
         let logTime: Milliseconds = max(expiries.logTimes[gid] ?? 0, entry.stamp)
         expiries.logTimes[gid] = logTime
-        for trim in nodes[node].probe.trims.withLock({ $0.removeValue(forKey: entry.index) }) ?? [] {
+        for trim in (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.trims?[entry.index] ?? [] {
             noteTrim(of: trim.key, to: trim.expiry, by: gid)
         }
         let isFinalized: Bool = initialVersion >= .v3 || expiries.finalized.contains(gid)

@@ -130,10 +130,10 @@ extension World {
         } else {
             var machine = GroupMachine()
             machine.plant = options.plant?.inGroup
-            let configuration: ReplicaDriver.Configuration = configureExpiry(&machine, on: node)
+            startExpiry(&machine, on: node)
             shell = try SimulatedReplica(
                 gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
-                configuration: configuration, seed: seed, now: now
+                configuration: knobs.driver, seed: seed, now: now
             ) { .group($0) }
         }
         nodes[node].shell = shell

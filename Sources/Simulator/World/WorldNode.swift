@@ -27,7 +27,6 @@ final class WorldNode {
     /// When its clock counts as correct again.
     var clockTrustedAt: UInt64 = 0
     var mayBeFenced: Bool = true
-    var probe: ReplicaProbe = ReplicaProbe()
     /// Until when there is no room on its disk.
     var fullUntil: UInt64 = 0
     var failsNextSync = false

@@ -111,7 +111,7 @@ extension GroupMachine {
                 {
                     record.end = expiry
                     try store(key, record, over: stored, of: shard, in: family, at: index, &context)
-                    observeTrim?(index, key, expiry)
+                    trims?[index, default: []].append((key, expiry))
                 }
                 try setRow(shard, family, row.key, nil, at: index, in: &context)
                 (keysLeft, bytesLeft) = (keysLeft - 1, bytesLeft - (stored?.count ?? 0))
