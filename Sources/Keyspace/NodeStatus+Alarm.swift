@@ -13,9 +13,15 @@ extension NodeStatus {
             public static let unsupportedPeer: Kind = Kind(rawValue: "unsupportedPeer")
             /// The controller's replicas disagree with each other or with the groups. Migrations are held.
             public static let controllerMismatch: Kind = Kind(rawValue: "controllerMismatch")
+            /// This node's copy of a shard differs from the majority's. It is not served until it is repaired.
+            public static let damagedShard: Kind = Kind(rawValue: "damagedShard")
+            /// The replicas of a shard differ, and no majority agrees.
+            public static let shardMismatch: Kind = Kind(rawValue: "shardMismatch")
 
             /// The kinds that this build raises.
-            public static let known: [Kind] = [.unsupportedEntry, .unsupportedPeer, .controllerMismatch]
+            public static let known: [Kind] = [
+                .unsupportedEntry, .unsupportedPeer, .controllerMismatch, .damagedShard, .shardMismatch,
+            ]
         }
 
         public var kind: Kind

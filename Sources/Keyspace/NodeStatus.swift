@@ -132,6 +132,7 @@ public struct NodeStatus: Sendable, Equatable {
     public var proposalsFailed: UInt64 = 0
     public var snapshotsInstalled: UInt64 = 0
     public var snapshotsSent: UInt64 = 0
+    public var consistency: Consistency = Consistency()
 
     public var engine = ""
     public var version = ""

@@ -136,5 +136,7 @@ enum ReplicaInput: Sendable {
     case snapshotEnded(to: ReplicaID, LogPosition?)
     case staged
     case install(SnapshotInstall)
+    case expedite
+    case holdLog(Milliseconds)
     case tick
 }

@@ -129,6 +129,8 @@ extension ReplicaHost: HostedGroup {
             publish(driver, condition: nil, sent: 1)
         case .install(let snapshot): driver.install(snapshot, now: now)
         case .staged: driver.staged()
+        case .holdLog(let duration): driver.holdLog(for: duration, now: now)
+        case .expedite: driver.tick(now: now)
         // Every round looks at the time.
         case .tick: break
         }

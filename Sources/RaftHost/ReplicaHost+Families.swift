@@ -9,17 +9,24 @@ extension ReplicaHost {
     public func exportSnapshot(
         for member: ReplicaID?, formats: [String], to directory: String
     ) throws(EngineError) -> ExportedSnapshot {
-        do throws(EngineError) { return try exportedSnapshot(for: member, formats, directory) } catch {
+        try exportSnapshot(for: member, formats: formats, to: directory, from: nil)
+    }
+
+    /// - Parameter checkpoint: the state to export, which the caller closes; `nil` for the current state.
+    package func exportSnapshot(
+        for member: ReplicaID?, formats: [String], to directory: String, from checkpoint: (any ReadSnapshot)?
+    ) throws(EngineError) -> ExportedSnapshot {
+        do throws(EngineError) { return try exportedSnapshot(for: member, formats, directory, checkpoint) } catch {
             noteDamage(error)
             throw error
         }
     }
 
     private func exportedSnapshot(
-        for member: ReplicaID?, _ formats: [String], _ directory: String
+        for member: ReplicaID?, _ formats: [String], _ directory: String, _ checkpoint: (any ReadSnapshot)?
     ) throws(EngineError) -> ExportedSnapshot {
-        let snapshot = try engine.snapshot()
-        defer { snapshot.close() }
+        let snapshot = if let checkpoint { checkpoint } else { try engine.snapshot() }
+        defer { if checkpoint == nil { snapshot.close() } }
         let (header, physical) = try SnapshotHeader.read(layout, in: snapshot)
         if let member {
             exported.withLock { $0.latest[member]?.position = header.applied.position }

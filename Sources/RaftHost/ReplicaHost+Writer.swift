@@ -95,6 +95,11 @@ extension ReplicaHost {
             view.close()
             return view
         }
+        batch.didReachCheckpoint = { [unowned self] index in
+            // Without a snapshot this replica only misses one comparison.
+            guard let snapshot = try? engine.snapshot() else { return }
+            checkpoints.withLock { $0.add(snapshot, at: index, now: HostClock.monotonic()) }
+        }
         return batch
     }
 

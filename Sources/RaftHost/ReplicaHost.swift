@@ -144,6 +144,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
     let waiters = Mutex<WaiterTable>(WaiterTable())
     let published: Mutex<ReplicaStatus>
     let publishedTime: Mutex<GroupTime?> = Mutex(nil)
+    let checkpoints: Mutex<CheckpointTable> = Mutex(CheckpointTable())
     /// The last snapshot that was made for each member.
     let exported = Mutex(Exported())
 
@@ -342,6 +343,7 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
             inbox.close()
             inbox.rest()
             writes.close()
+            checkpoints.withLock { $0.expire(now: .max) }
             reading.close()
             logReads.close()
             tidings.close()

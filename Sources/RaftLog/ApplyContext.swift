@@ -12,6 +12,7 @@ public struct ApplyContext {
     public internal(set) var families: [String: FamilyID]
     /// What `wait(forStaged:)` was called with.
     package private(set) var waitsFor: String?
+    var wantsCheckpoint: Bool = false
     @usableFromInline var waits: Bool { waitsFor != nil }
 
     // MARK: - State rows (small, all of them in every snapshot)
@@ -102,6 +103,14 @@ public struct ApplyContext {
 
     /// Makes the entry's effects durable when it is applied, so that no other build replays it after a crash.
     package mutating func requireSync() { storage.mustSync = true }
+
+    // MARK: - Checkpoints
+
+    /// False in offline tools.
+    package var takesCheckpoints: Bool { storage.didReachCheckpoint != nil }
+
+    /// Ends the batch after the current entry, so that the host can take an engine snapshot at exactly this log index.
+    package mutating func takeCheckpoint() { wantsCheckpoint = true }
 
     // MARK: - Rows of families
 

@@ -25,7 +25,7 @@ public struct GroupStorage<Machine: StateMachine>: Sendable {
 
     // What is generic is little and inlinable, so that it is made for each machine; all the rest is the keeper's.
     @usableFromInline var keeper: LogKeeper
-    @usableFromInline var state: Machine
+    @usableFromInline package var state: Machine
 
     public var machine: Machine { state }
     public var layout: GroupLayout { keeper.layout }

@@ -121,9 +121,10 @@ struct LogKeeper: Sendable {
                 outcome.abandoned = commands[number...].compactMap(\.token)
                 break
             }
-            if context.storage.isFull {
+            if context.storage.isFull || context.wantsCheckpoint {
                 try settle(&context, machine)
                 try context.storage.beginAnew()
+                if exchange(&context.wantsCheckpoint, with: false) { context.storage.didReachCheckpoint?(entry.index) }
             }
         }
         try settle(&context, machine)

@@ -106,6 +106,9 @@ public struct ReplicaDriver: Sendable {
     private var sizeFloor: LogIndex = 0
     /// `appliedBytesTotal` at the last compaction.
     private var compactedBytes = 0
+    private var logHeldUntil: Milliseconds = 0
+    /// `appliedBytesTotal` when the hold started.
+    private var logHeldFromBytes: Int = 0
     public private(set) var snapshotsInstalled: UInt64 = 0
     /// The next committed entry needs this, and it isn't staged here. Stage it and call `staged`, or bring a snapshot
     /// that goes beyond the entry (`install`).
@@ -309,6 +312,12 @@ public struct ReplicaDriver: Sendable {
     /// A snapshot at `index` is on its way; the log after it is kept meanwhile.
     public mutating func snapshotStarted(to peer: ReplicaID, index: LogIndex) {
         sendingSnapshots[peer] = (index, appliedBytesTotal)
+    }
+
+    /// Suspends compaction for a time, but for no more than `snapshotRetainedBytes` of log. Repeat the call to extend it.
+    package mutating func holdLog(for duration: Milliseconds, now: Milliseconds) {
+        if now >= logHeldUntil { logHeldFromBytes = appliedBytesTotal }
+        logHeldUntil = now + duration
     }
 
     /// The snapshot at `index` was accepted, or, without an index, failed.
@@ -520,6 +529,9 @@ public struct ReplicaDriver: Sendable {
     public var hasMoreToWrite: Bool { hasMoreToApply || core.hasUnsaved }
 
     private mutating func nextCompaction() -> LogPosition? {
+        if core.now < logHeldUntil, appliedBytesTotal - logHeldFromBytes <= configuration.snapshotRetainedBytes {
+            return nil
+        }
         let base = core.log.base.index
         var floor = core.applied > configuration.retainedEntries ? core.applied - configuration.retainedEntries : 0
         while let mark = sizeMarks.first, appliedBytesTotal - mark.bytes > configuration.retainedBytes {

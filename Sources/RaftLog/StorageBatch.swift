@@ -29,6 +29,8 @@ public struct StorageBatch {
     private let newFamily: () throws(EngineError) -> FamilyID
     /// Writes what the batch has so far, and gives a view that includes it; `nil`: all of it goes into one write.
     public var writeOut: ((StorageBatch) throws(EngineError) -> any ReadView)?
+    /// Called when the engine holds exactly the state after a checkpoint entry. Needs `writeOut`.
+    package var didReachCheckpoint: ((LogIndex) -> Void)?
 
     public init(view: any ReadView, newFamily: @escaping () throws(EngineError) -> FamilyID) {
         self.view = view

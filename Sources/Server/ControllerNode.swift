@@ -36,7 +36,8 @@ public final class ControllerNode: Sendable {
         listener = try await GRPCListener(
             endpoint,
             services: [
-                PeerService(node: node, moves: nil), ControllerService(node: node, desk: desk, monitor: monitor),
+                PeerService(node: node, moves: nil, verifier: monitor),
+                ControllerService(node: node, desk: desk, monitor: monitor),
                 status, UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {

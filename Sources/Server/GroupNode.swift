@@ -45,8 +45,9 @@ public final class GroupNode: Sendable {
         listener = try await GRPCListener(
             endpoint,
             services: [
-                PeerService(node: node, moves: .init(source: source, target: target)), KvService(handler: front),
-                status, UpgradeService(node: node, controller: nil),
+                PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
+                KvService(handler: front),
+                status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
@@ -82,6 +83,7 @@ public final class GroupNode: Sendable {
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
                     tasks.addTask { await node.trimPaddedExpiries() }
                     tasks.addTask { await node.maintainFence() }
+                    tasks.addTask { await ConsistencyMonitor(comparer: source.comparer).run() }
                     await mover.run()
                 }
             }

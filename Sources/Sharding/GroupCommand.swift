@@ -111,6 +111,8 @@ public enum GroupCommand: Sendable, Equatable {
     case reject(ShardEpoch)
     /// Nothing but its stamp: expired sessions go.
     case passTime
+    /// Every replica keeps an engine snapshot as of this entry, for a comparison. Since cluster version 3.
+    case checkpoint(id: UInt64)
     /// Source: never freeze the shard for this move. Void once it is frozen for it: then the target has the last word.
     case abandon(ShardEpoch)
     /// Source: the map says that the shard stays here, under this epoch, whatever earlier moves were to become of.
@@ -198,6 +200,9 @@ public enum GroupCommand: Sendable, Equatable {
         case .activateVersion(let activation):
             writer.byte(21)
             activation.encode(to: &writer)
+        case .checkpoint(let id):
+            writer.byte(30)
+            writer.fixed64(id)
         case .abandon(let shard): epoch(14, shard)
         case .reset(let shard): epoch(23, shard)
         case .thaw(let shard): epoch(15, shard)
@@ -262,6 +267,7 @@ public enum GroupCommand: Sendable, Equatable {
         case 21: self = .activateVersion(try VersionActivation(from: &reader))
         case 12: self = .prepare(try epoch(&reader), to: GroupID(try reader.varint()))
         case 11: self = .closeSession(ShardID(clamping: try reader.varint()), token: try reader.blob())
+        case 30: self = .checkpoint(id: try reader.fixed64())
         case 14: self = .abandon(try epoch(&reader))
         case 23: self = .reset(try epoch(&reader))
         case 15: self = .thaw(try epoch(&reader))
@@ -351,4 +357,5 @@ public enum GroupReply: Sendable, Equatable {
     case stepped
     /// A step of a move doesn't fit what the log has decided.
     case outOfStep(String)
+    case checkpoint(LogIndex)
 }

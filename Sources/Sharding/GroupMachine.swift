@@ -188,6 +188,9 @@ public struct GroupMachine: StateMachine {
         case .activate(let shard, let activation):
             return try activate(shard, activation, at: entry.index, in: &context)
         case .reject(let shard): return try reject(shard, in: &context)
+        case .checkpoint(let id):
+            try checkpoint(id, at: entry.index, in: &context)
+            return .checkpoint(entry.index)
         case .abandon(let shard): return abandon(shard, in: &context)
         case .thaw(let shard):
             return try takeOver(shard.shard, at: entry.index, in: &context) { $0.thaw(shard, in: &$1) }

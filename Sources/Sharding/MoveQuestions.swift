@@ -122,13 +122,15 @@ public struct StageOrder: Sendable, Equatable {
 
 extension ShardHashes {
     /// Of all rows, as a manifest has it.
-    var sum: ContentHash {
+    package var sum: ContentHash {
         var sum = user
         sum.add(session)
         return sum
     }
 
-    func areThose(of contentHash: String?) -> Bool { sum.description == contentHash ?? ContentHash().description }
+    package func areThose(of contentHash: String?) -> Bool {
+        sum.description == contentHash ?? ContentHash().description
+    }
 }
 
 /// What a member asks a node to make files of.
@@ -141,4 +143,21 @@ public enum ExportQuestion: Sendable, Equatable {
     /// The whole group in portable chunks, for a tool that is no member.
     /// - Parameter fromLeader: refuse unless this node leads, and has confirmed that it does.
     case copy(fromLeader: Bool)
+    case repair(RepairRequest)
+}
+
+/// A member's request for one scope as of a checkpoint entry.
+public struct RepairRequest: Sendable, Equatable {
+    package var scope: CheckScope
+    package var index: LogIndex
+    package var receiver: ReplicaID
+    /// An operator chose the sender's copy, so it is not compared with others.
+    package var isTrusted: Bool
+
+    package init(scope: CheckScope, index: LogIndex, receiver: ReplicaID, isTrusted: Bool) {
+        self.scope = scope
+        self.index = index
+        self.receiver = receiver
+        self.isTrusted = isTrusted
+    }
 }

@@ -201,7 +201,7 @@ class Node:
         if self.gid == 0:
             arguments += ["--shards", str(self.cluster.shards)]
         else:
-            arguments += ["--controllers", self.cluster.endpoints]
+            arguments += ["--controllers", self.cluster.endpoints, *self.cluster.group_options]
             if self.cluster.resp_ports:
                 arguments += ["--resp-port", str(self.resp_port), *self.cluster.resp_options]
         return arguments
@@ -238,6 +238,7 @@ class Cluster:
         self.server = server
         self.path = tempfile.mkdtemp(prefix="flotilla-accept-")
         self.shards, self.retain = shards, retain
+        self.group_options = []
         ports = free_ports(controllers + replicas * len(groups))
         self.addresses = {0: [f"127.0.0.1:{ports.pop()}" for _ in range(controllers)]}
         for gid in groups:

@@ -10,6 +10,7 @@ import browser_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
 import compatibility_checks  # noqa: F401
+import consistency_checks  # noqa: F401
 import damage_checks  # noqa: F401
 import dashboard_checks  # noqa: F401
 import docs_checks  # noqa: F401

@@ -139,6 +139,7 @@ public struct EntryReport: Encodable, Sendable {
         case .clear(let shard, _): (action, self.shard) = ("clear", shard)
         case .passTime: action = "passTime"
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
+        case .checkpoint: action = "checkpoint"
         case .abandon(let shard): step("abandon", shard)
         case .reset(let shard): step("reset", shard)
         case .thaw(let shard): step("thaw", shard)

@@ -120,7 +120,11 @@ extension StoreVerifier {
         try attempt("the staged shards of \(group.title)") { () throws(EngineError) in
             for shard in try group.reader.stagedShards() { _ = try group.reader.staged(shard) }
         }
-        for (name, staged) in rows.staged.sorted(by: { $0.key < $1.key }) {
+        let marks: ReplicaMarks = ReplicaMarks(staged: rows.staged)
+        for scope in marks.quarantined.keys.sorted() {
+            damage("\(scope) of \(group.title)", "it differs from the other replicas; start the node to repair it")
+        }
+        for (name, staged) in rows.staged.sorted(by: { $0.key < $1.key }) where !marks.names.contains(name) {
             guard let shard = StagedShard.shard(ofName: name), let note = try? StagedShard(encoded: staged.note) else {
                 damage("the staged shards of \(group.title)", "\(name) can't be read")
                 continue

@@ -10,6 +10,7 @@ internal import Synchronization
 /// The source's side of moves: carries out what a `SourceCall` says, for the target's leader.
 final class MoveSource: Sendable {
     private let node: Node<GroupMachine>
+    let comparer: ReplicaComparer
     private let desk = Mutex(SourceDesk())
     private let handOvers = Mutex(HandOvers<Waiter>())
     /// Taken before `desk`, where both are.
@@ -20,7 +21,10 @@ final class MoveSource: Sendable {
     /// Carries a write out whose turn has come, or answers that it has waited for long enough.
     typealias Write = @Sendable (_ isTaken: Bool) -> Void
 
-    init(node: Node<GroupMachine>) { self.node = node }
+    init(node: Node<GroupMachine>) {
+        self.node = node
+        comparer = ReplicaComparer(node: node)
+    }
 
     private enum Answer {
         case prepared(PreparedShard)
@@ -132,6 +136,7 @@ final class MoveSource: Sendable {
 
     /// What has changed in a shard that is on the move, as this replica has it.
     func changes(of shard: ShardEpoch, after index: LogIndex) async throws -> ShardChanges {
+        if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
         let page = try await view { try $0.changes(of: shard, after: index, bytesMax: Self.changesBytesMax) }
         guard let page else { throw Self.notMoving(shard) }
         desk.withLock { $0.brake.renew(shard.shard, now: HostClock.monotonic()) }
@@ -143,7 +148,7 @@ final class MoveSource: Sendable {
     }
 
     private func answer(_ question: SourceQuestion) async throws -> Answer {
-        var call = SourceCall(question)
+        var call = SourceCall(question, needsQuorum: try node.activeVersion() >= .v3)
         var step = desk.withLock { call.begin(&$0, now: HostClock.monotonic()) }
         while true {
             // What the brake was told may be somebody's turn.
@@ -156,9 +161,14 @@ final class MoveSource: Sendable {
                 if let shard = call.thawed { hearOfMove(shard, .stays) }
                 return .done
             case .refused(let error, let alarm):
-                if let alarm { node.log.critical("\(alarm)") }
+                if let alarm {
+                    node.log.critical("\(alarm)")
+                    node.integrity.suspect()
+                }
                 throw error
             case .propose(let command): finding = try await propose(command)
+            case .confirm(let shard, let isFrozen, let index):
+                finding = .confirmed(try await comparer.confirmedHashes(of: shard, isFrozen: isFrozen, at: index))
             case .look(let shard):
                 finding = try await view { reader in .looked(try SourceCall.Sight(shard, in: reader)) }
             case .lookBack(let shard, let index):
@@ -215,6 +225,7 @@ final class MoveSource: Sendable {
 
     /// Of a shard that is on the move, from here or to here. Its header is the index of its source's log that it is as of.
     func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
+        if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
         let isFrozen = try await view { try $0.frozen(shard) != nil }
         let known = node.engine.capabilities.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
         let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)

@@ -63,6 +63,11 @@ extension Node: ReplicaTransport {
         defer { withExtendedLifetime(fetched.room) {} }
         let header = try SnapshotHeader(encoded: fetched.header)
         try await prepare(for: ClusterVersion(of: header))
+        if fetched.isUnverified {
+            try await offload { [integrity] in try integrity.markUnverified(at: header.applied.position.index) }
+            await holdLogsIfUnverified()
+            log.warning("no second replica confirmed this snapshot; it is compared once the other members respond")
+        }
         try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")
         return nil
@@ -87,7 +92,9 @@ extension Node: ReplicaTransport {
     /// - Parameter openShard: does it for a shard.
     func openExport(
         _ question: ExportQuestion, of party: Party, formats: [String], receiverSupports newest: ClusterVersion,
-        openShard: (ShardEpoch, _ isWhole: Bool) async throws -> ExportOffer
+        verifier: any ExportVerifier,
+        openShard: (ShardEpoch, _ isWhole: Bool) async throws -> ExportOffer,
+        openRepair: (RepairRequest) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         guard let host else { throw unavailable() }
         try check(party)
@@ -106,23 +113,28 @@ extension Node: ReplicaTransport {
             guard status.waitsFor == nil else {
                 throw KvError(.unavailable, "this node cannot apply its next log entry; see its status")
             }
-            return try await exports.open(in: directory.staging) { [self] directory, _ in
-                let promise = try promiseRoomForSnapshot()
-                defer { withExtendedLifetime(promise) {} }
-                let made = try host.exportSnapshot(for: member.id, formats: formats, to: directory)
-                try checkReceiver()
-                return (made.header.encodedAsVersion2, made.manifests)
+            return try await verifier.verifiedExport(for: member.id) { [self] checkpoint in
+                try await exports.open(in: directory.staging) { [self] directory, _ in
+                    let promise = try promiseRoomForSnapshot()
+                    defer { withExtendedLifetime(promise) {} }
+                    let made = try host.exportSnapshot(
+                        for: member.id, formats: formats, to: directory, from: checkpoint)
+                    try checkReceiver()
+                    return (made.header.encodedAsVersion2, made.manifests)
+                }
             }
         case .shard(let shard, let isWhole): return try await openShard(shard, isWhole)
+        case .repair(let request): return try await openRepair(request)
         case .copy(let fromLeader):
             try checkReceiver()
-            return try await openCopy(fromLeader: fromLeader, of: host, checkReceiver)
+            return try await openCopy(fromLeader: fromLeader, of: host, verifier, checkReceiver)
         }
     }
 
     /// The whole group for a tool that is no member, in the form that needs no engine.
     private func openCopy(
-        fromLeader: Bool, of host: ReplicaHost<Machine>, _ checkReceiver: @escaping @Sendable () throws -> Void
+        fromLeader: Bool, of host: ReplicaHost<Machine>, _ verifier: any ExportVerifier,
+        _ checkReceiver: @escaping @Sendable () throws -> Void
     ) async throws -> ExportOffer {
         let status = host.status
         if obstacle != nil { throw unavailable() }
@@ -139,12 +151,15 @@ extension Node: ReplicaTransport {
         // Everything that was acknowledged before is applied when this returns. A leader whose quorum is gone steps down,
         // and the read is refused.
         if leads { try await read { _ in } }
-        var export = try await exports.open(in: directory.staging) { [self] directory, _ in
-            let promise = try promiseRoomForCopy()
-            defer { withExtendedLifetime(promise) {} }
-            let made = try host.exportSnapshot(for: nil, formats: [ChunkFormat.portable], to: directory)
-            try checkReceiver()
-            return (made.header.encodedAsVersion2, made.manifests)
+        var export = try await verifier.verifiedExport(for: nil) { [self] checkpoint in
+            try await exports.open(in: directory.staging) { [self] directory, _ in
+                let promise = try promiseRoomForCopy()
+                defer { withExtendedLifetime(promise) {} }
+                let made = try host.exportSnapshot(
+                    for: nil, formats: [ChunkFormat.portable], to: directory, from: checkpoint)
+                try checkReceiver()
+                return (made.header.encodedAsVersion2, made.manifests)
+            }
         }
         export.source = .init(id: options.id, engine: engine.kind.rawValue, leads: leads)
         return export

@@ -27,6 +27,7 @@ extension Node {
         status.obstacle = obstacle
         status.versions = versions
         status.alarms = alarms.all
+        status.consistency = integrity.counts
         if let statistics = try? engine.statistics() {
             status.storageBytes = statistics.storageBytes
             status.reusableBytes = statistics.reusableBytes

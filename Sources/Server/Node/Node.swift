@@ -25,6 +25,7 @@ final class Node<Machine: StateMachine>: Sendable {
     /// Addresses of peers that the membership doesn't name (yet): whom a new member answers.
     private let learned = Mutex<[ReplicaID: String]>([:])
     let calls = PeerCalls()
+    let consistencyCalls: ConsistencyCalls = ConsistencyCalls()
     let pacer: TransferPacer
     let exports: ExportDesk
     let space: SpaceGuard
@@ -32,6 +33,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let probe = PeerProbe()
     let alarms: NodeAlarms
     let fence: NodeFence = NodeFence()
+    let integrity: ReplicaIntegrity
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
@@ -108,6 +110,7 @@ final class Node<Machine: StateMachine>: Sendable {
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
         alarms = NodeAlarms(log: log)
+        integrity = try ReplicaIntegrity(engine, layout, alarms: alarms)
         links = PeerLinks(gid: options.gid, ownAddress: options.address, log: log)
         let space = SpaceGuard(directory, engine, log: log)
         self.space = space
@@ -384,6 +387,7 @@ final class Node<Machine: StateMachine>: Sendable {
             log.error("no space left: \(place); writes wait until space is freed")
             space.noteFull()
         case .damaged(let error):
+            integrity.suspect()
             log.critical("\(error); replace this member once the others are healthy: `flotilla group member replace`")
         case .clockJumped(let ahead):
             if ahead > 0 {

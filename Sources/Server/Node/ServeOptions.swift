@@ -37,6 +37,13 @@ public struct ServeOptions: Sendable {
     public var moveRateMebibytes: Int?
     /// For so long a move may come no further before it is ended; 0: for ever (groups only).
     public var moveTimeoutSeconds: Int
+    /// The pause between background consistency checks; 0 turns them off (groups only).
+    public var checkIntervalSeconds: Int = Self.checkIntervalDefault
+    /// The average rate at which a background check reads, in MiB per second (groups only).
+    public var checkRateMebibytes: Int = Self.checkRateDefault
+
+    public static let checkIntervalDefault: Int = 60
+    public static let checkRateDefault: Int = 4
 
     public init(
         id: UInt64, gid: GroupID, cluster: [String], controllers: [String], directory: String, engine: EngineKind,

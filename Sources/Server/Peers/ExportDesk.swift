@@ -219,4 +219,6 @@ struct ExportOffer: Sendable {
     var manifests: [FamilyManifest]
     /// Of a copy only.
     var source: Source?
+    /// Of a Raft snapshot: no second replica has confirmed its content.
+    var isUnverified: Bool = false
 }

@@ -35,6 +35,11 @@ final class ExportFetch: Sendable {
             case .shard(let shard, let isWhole):
                 (request.shard, request.whole) = (Flotilla_V1_ShardEpoch(shard), isWhole)
             case .copy(let fromLeader): request.copy.fromLeader = fromLeader
+            case .repair(let repair):
+                request.repair.scope = repair.scope.name
+                request.repair.index = repair.index
+                request.repair.receiver = repair.receiver.rawValue
+                request.repair.trusted = repair.isTrusted
             }
             return request
         }
@@ -50,6 +55,7 @@ final class ExportFetch: Sendable {
         var spared: UInt64
         /// Whose offer it was.
         var address: String
+        var isUnverified: Bool
     }
 
     private enum Input: Sendable {
@@ -68,6 +74,7 @@ final class ExportFetch: Sendable {
         var tasks: [UInt64: Task<Void, Never>] = [:]
         /// For what is still to come.
         var promise: DiskRoom.Promise?
+        var isUnverified: Bool = false
     }
 
     private let order: Order
@@ -119,7 +126,9 @@ final class ExportFetch: Sendable {
                 switch step {
                 case .done(let header, let manifests):
                     let (room, spared, address) = state.withLock { ($0.promise, $0.plan.spared, $0.plan.address) }
-                    return Fetched(header: header, manifests: manifests, room: room, spared: spared, address: address)
+                    return Fetched(
+                        header: header, manifests: manifests, room: room, spared: spared, address: address,
+                        isUnverified: state.withLock { $0.isUnverified })
                 case .failed(let sentence):
                     let (lacked, isBusy) = state.withLock { ($0.plan.roomLacked, $0.plan.wasTurnedAway) }
                     if let lacked { space.noteShortage(of: order.what, taking: lacked) }
@@ -200,6 +209,7 @@ final class ExportFetch: Sendable {
 
     private func open(_ turn: UInt64, at address: String) async throws -> Input {
         let export = try await peer(at: address).openExport(order.wire, options: .flotilla(timeout: Self.openTimeout))
+        if export.unverified { state.withLock { $0.isUnverified = true } }
         let manifests = try export.manifests.map { try JSONDecoder().decode(FamilyManifest.self, from: $0) }
         return .opened(
             TransferPlan.Offer(export: export.id, header: export.header.array, manifests: manifests), turn: turn)

@@ -1,3 +1,4 @@
+internal import Engines
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -9,6 +10,8 @@ internal import Synchronization
 final class ControllerMonitor: Sendable {
     private static let checkInterval: Milliseconds = 2_000
     private static let alarmInterval: Milliseconds = 500
+    /// An export waits this many retries for members that are behind.
+    private static let catchUpAttempts: Int = 10
     private static let retryDelay: Milliseconds = 50
     private static let agreementTimeout: Milliseconds = 3_000
 
@@ -120,7 +123,7 @@ final class ControllerMonitor: Sendable {
         }
         return ControllerCheck(
             own: own, peers: Dictionary(peers) { first, _ in first }, quorum: membership.quorum,
-            isFirstCheck: isUnverified)
+            isFirstCheck: isUnverified, isFinalized: try node.activeVersion() >= .v3)
     }
 
     private func ownership(for check: ControllerCheck) async -> ShardOwnership {
@@ -131,5 +134,34 @@ final class ControllerMonitor: Sendable {
         return ShardOwnership(
             Dictionary(uniqueKeysWithValues: responses).compactMapValues { $0 },
             unreachable: Set(responses.filter { $0.1 == nil }.map(\.0)))
+    }
+}
+
+extension ControllerMonitor: ExportVerifier {
+    /// Refuses a state that a member at the same log index contradicts. The leader's next check repairs the difference.
+    func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
+        guard try node.activeVersion() >= .v3 else { return try await export(nil) }
+        if let receiver { node.host?.retainLog(for: receiver) }
+        node.host?.expedite()
+        let snapshot: any ReadSnapshot = try node.engine.snapshot()
+        defer { snapshot.close() }
+        let own: ControllerReplicaState? = try await offload { [node] in
+            try ControllerReplicaState(node.layout, in: snapshot)
+        }
+        var members: [Member] = node.fellows.filter { $0.id != receiver }
+        for _ in 0..<Self.catchUpAttempts {
+            let peers: [(Member, ControllerCheck.Peer)] = await members.concurrentMap { [node, calls] in
+                ($0, await calls.controllerState(of: node.party, at: node.address(of: $0)))
+            }
+            members = []
+            for case (let member, .state(let state)) in peers {
+                if state.applied < own?.applied ?? 0 { members.append(member) }
+                guard state.applied == own?.applied, state.hash != own?.hash else { continue }
+                throw KvError(.unavailable, "the controller's replicas differ; see `flotilla controller status`")
+            }
+            if members.isEmpty { break }
+            try await Task.sleep(for: .milliseconds(Self.retryDelay))
+        }
+        return try await export(snapshot)
     }
 }

@@ -79,7 +79,10 @@ package enum MetricsPage {
                 "flotilla_server_alarm", "Whether the alarm is raised.",
                 status.alarms.contains { $0.kind == kind } ? 1 : UInt64(0), [("kind", kind.rawValue)])
         }
-        if status.gid != .controller { moves(status, &page) }
+        if status.gid != .controller {
+            moves(status, &page)
+            consistency(status.consistency, &page)
+        }
         if let redis = status.redis { self.redis(redis, &page) }
         shards(status.shards, &page)
         page.gauge("process_start_time_seconds", "Process start time in Unix seconds.", Double(status.startedAt) / 1000)
@@ -104,6 +107,14 @@ package enum MetricsPage {
         page.gauge(
             "flotilla_upgrade_finalization_pending", "Whether the build supports a newer version than the active one.",
             versions.isFinalizationPending ? 1 : UInt64(0))
+    }
+
+    private static func consistency(_ counts: NodeStatus.Consistency, _ page: inout MetricsText) {
+        page.counter("flotilla_consistency_checks_total", "Consistency checks run by this node.", counts.checks)
+        page.counter(
+            "flotilla_consistency_mismatches_total", "Differences between replicas found by this node.",
+            counts.mismatches)
+        page.counter("flotilla_consistency_repairs_total", "Damaged copies replaced on this node.", counts.repairs)
     }
 
     private static func redis(_ usage: NodeStatus.Redis, _ page: inout MetricsText) {

@@ -7,6 +7,9 @@ public import RaftLog
 ///     prepare  ─> propose ─> look (or scan, if its hashes are to be known and aren't) ─> prepared
 ///     freeze   ─> propose ─> look (or scan) ─> frozen       it serves, and its hashes aren't known ─> refused
 ///     collect  ─> look ─> scan ─> propose ─> done          rejected ─> propose ─> done
+///
+/// From cluster version 3 on, a quorum of replicas confirms the hashes twice: by scans before the first copy is made, and
+/// without a scan after the freeze.
 public struct SourceCall: Sendable {
     public enum Step: Sendable, Equatable {
         /// Answer with `stepped` or `outOfStep`.
@@ -17,6 +20,8 @@ public struct SourceCall: Sendable {
         case lookBack(ShardEpoch, after: LogIndex)
         /// The same, with its hashes by a scan, if it is on the move under this epoch.
         case scan(ShardEpoch)
+        /// Compare the shard's hashes with the replicas that have applied the index: `confirmed`, or the request fails.
+        case confirm(ShardEpoch, isFrozen: Bool, at: LogIndex)
         case prepared(PreparedShard)
         case frozen(FrozenShard)
         case done
@@ -75,11 +80,13 @@ public struct SourceCall: Sendable {
         case stepped
         case outOfStep(String)
         case looked(Sight)
+        case confirmed(ShardHashes)
     }
 
     private enum Phase {
         case preparing(CopyPace), sizing(CopyPace)
         case checking(GroupID, after: LogIndex), freezing(after: LogIndex?), timing(after: LogIndex?)
+        case confirming(FrozenShard)
         case looking(ShardHashes), comparing(ShardHashes), removing, thawing
     }
 
@@ -88,10 +95,12 @@ public struct SourceCall: Sendable {
     /// What writers may write in this round holds already.
     private var isPaced = false
     private let first: Step
+    private let needsQuorum: Bool
     /// A known defect that is put back, for the simulator to find.
     package var plant: MovePlant?
 
-    public init(_ question: SourceQuestion) {
+    public init(_ question: SourceQuestion, needsQuorum: Bool = false) {
+        self.needsQuorum = needsQuorum
         switch question {
         case .prepare(let shard, let target, let pace):
             self.shard = shard
@@ -138,9 +147,13 @@ public struct SourceCall: Sendable {
         case (.preparing(let pace), .stepped):
             if !isPaced { desk.brake.allow(pace.bytesAllowed, to: shard.shard, now: now) }
             phase = .sizing(pace)
-            return pace.needsHashes && desk.hashes(shard) == nil ? .scan(shard) : .look(shard.shard)
+            return !needsQuorum && pace.needsHashes && desk.hashes(shard) == nil ? .scan(shard) : .look(shard.shard)
+        case (.sizing, .confirmed(let hashes)):
+            desk.keep(hashes, of: shard)
+            return .look(shard.shard)
         case (.sizing, .looked(let sight)):
             guard let record = sight.record, record.isMoving(under: shard.epoch) else { return notMoving }
+            if needsQuorum, desk.hashes(shard) == nil { return .confirm(shard, isFrozen: false, at: sight.applied) }
             if let before = sight.hashesBefore(shard.epoch) {
                 desk.keep(before, of: shard)
                 // A scan takes its time, in which more was written.
@@ -166,21 +179,30 @@ public struct SourceCall: Sendable {
             phase = .timing(after: index)
             // Nothing is written any more. Who comes now hears who has the shard, as soon as that is known.
             desk.brake.release(shard.shard)
-            if desk.hashes(shard) == nil { return .scan(shard) }
+            if !needsQuorum, desk.hashes(shard) == nil { return .scan(shard) }
             return index.map { .lookBack(shard, after: $0) } ?? .look(shard.shard)
         case (.timing(let index), .looked(let sight)):
             guard let record = sight.record, case .frozen(_, shard.epoch) = record.state else { return notFrozen }
             desk.learn(sight, of: shard)
-            guard var hashes = desk.hashes(shard) else { return .scan(shard) }
-            hashes.add(record.changed(under: shard.epoch))
+
             var frozen = FrozenShard(
-                hashes: hashes, logTime: sight.time, version: record.version(at: sight.applied))
+                hashes: record.changed(under: shard.epoch), logTime: sight.time,
+                version: record.version(at: sight.applied))
             // The rows of one entry are in one page, however large they are.
             if let index, let page = sight.changes, page.isAll, page.isFrozen,
                 page.payloadBytes <= LastChanges.bytesMax
             {
                 frozen.last = LastChanges(after: index, page: page, checksum: page.checksum(of: shard, after: index))
             }
+            if needsQuorum {
+                phase = .confirming(frozen)
+                return .confirm(shard, isFrozen: true, at: sight.applied)
+            }
+            guard let base = desk.hashes(shard) else { return .scan(shard) }
+            frozen.hashes.add(base)
+            return .frozen(frozen)
+        case (.confirming(var frozen), .confirmed(let hashes)):
+            frozen.hashes = hashes
             return .frozen(frozen)
         case (.looking(let theirs), .looked(let sight)):
             if let record = sight.record, record.state == .gone, record.epoch >= shard.epoch {

@@ -31,6 +31,9 @@ package struct ControllerCheck: Sendable {
     private let peers: [String: Peer]
     private let quorum: Int
     private let isFirstCheck: Bool
+    private let isFinalized: Bool
+    /// Whether a quorum has the first candidate.
+    private let hasMajority: Bool
     /// The distinct states at the leader's log index, the most common first.
     private let candidates: [ControllerReplicaState]
     /// The addresses of the members that reported no state at that index.
@@ -39,7 +42,10 @@ package struct ControllerCheck: Sendable {
     /// - Parameters:
     ///   - peers: by address.
     ///   - isFirstCheck: the upgrade is not finalized, and this leader has not passed a check yet.
-    package init(own: ControllerReplicaState, peers: [String: Peer], quorum: Int, isFirstCheck: Bool) {
+    package init(
+        own: ControllerReplicaState, peers: [String: Peer], quorum: Int, isFirstCheck: Bool, isFinalized: Bool = false
+    ) {
+        self.isFinalized = isFinalized
         self.own = own
         self.peers = peers
         self.quorum = quorum
@@ -58,6 +64,7 @@ package struct ControllerCheck: Sendable {
             (left.value.count, left.value[0].map.number, left.key.low)
                 > (right.value.count, right.value[0].map.number, right.key.low)
         }.map { $0.value[0] }
+        hasMajority = states.count { [hash = candidates[0].hash] in $0.hash == hash } >= quorum
     }
 
     package var replicasDiffer: Bool { candidates.count > 1 }
@@ -76,6 +83,14 @@ package struct ControllerCheck: Sendable {
     }
 
     package func verdict(_ ownership: ShardOwnership) -> Verdict {
+        // After finalization all replicas apply the same rules, so only damage makes them differ.
+        if isFinalized, replicasDiffer {
+            return hasMajority
+                ? .adopt(renumbered(candidates[0]))
+                : .hold(
+                    "the controller's replicas differ and no majority agrees; start any stopped controller node, or run "
+                        + "`flotilla upgrade rebuild-map`")
+        }
         if needsRecords {
             guard var chosen = candidates.first(where: { ownership.conflicts(with: $0.map).isEmpty }) else {
                 return .hold(explainConflict(ownership))
@@ -101,7 +116,7 @@ package struct ControllerCheck: Sendable {
         guard needsRecords, case .hold = verdict(ownership) else {
             throw KvError(.failedPrecondition, "the shard map needs no rebuild; see `flotilla upgrade status`")
         }
-        guard missing.isEmpty else { throw KvError(.failedPrecondition, missingRemedy) }
+        guard missing.isEmpty || isFinalized else { throw KvError(.failedPrecondition, missingRemedy) }
         if let gid = ownership.unreachable.subtracting(lost).min() {
             throw KvError(
                 .failedPrecondition,

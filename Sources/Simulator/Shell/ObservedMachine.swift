@@ -5,26 +5,22 @@ internal import RaftLog
 /// be the same on all of them.
 struct ObservedMachine<Inner: StateMachine>: StateMachine where Inner.Reply: Equatable {
     private(set) var inner: Inner
-    /// Of the commands since the last `flush` but one.
-    private(set) var replies: [(index: LogIndex, reply: Inner.Reply)] = []
-    private var isFlushed = false
+    /// The caller removes those that it has read.
+    var replies: [(index: LogIndex, reply: Inner.Reply)] = []
 
     init(_ inner: Inner) { self.inner = inner }
 
     mutating func load(in context: inout ApplyContext) throws(EngineError) { try inner.load(in: &context) }
 
     mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> Inner.Reply {
-        if isFlushed {
-            replies.removeAll(keepingCapacity: true)
-            isFlushed = false
-        }
+
         let reply = try inner.apply(entry, in: &context)
         if context.waitsFor == nil { replies.append((entry.index, reply)) }
         return reply
     }
 
     mutating func flush(in context: inout ApplyContext) throws(EngineError) {
-        isFlushed = true
+
         try inner.flush(in: &context)
     }
 }

@@ -1,5 +1,6 @@
 package import Engines
 package import RaftLog
+internal import Sharding
 
 /// The shell of one replica without threads: in which order its driver hears of things, and what a disk takes at once.
 ///
@@ -56,6 +57,7 @@ package class ReplicaShell {
     package final let engine: any StorageEngine
     package final let familyTable: FamilyTable
     package final var driver: ReplicaDriver
+    final var checkpoints: CheckpointTable = CheckpointTable()
     final private var inbox: [Input] = []
     /// Somebody has scheduled the next round.
     package final var isRoundScheduled = false
@@ -174,9 +176,18 @@ package class ReplicaShell {
     package final func write(
         durability: Durability? = nil, isDropping: ([FamilyID]) throws(EngineError) -> Void = { _ in }
     ) throws(EngineError) -> Written {
-        let view = try engine.snapshot()
+        var view = try engine.snapshot()
         let table = familyTable
         var batch = StorageBatch(view: view) { () throws(EngineError) in try table.take() }
+        batch.writeOut = { [engine] (part) throws(EngineError) in
+            view.close()
+            try engine.write(part.batch, durability: durability ?? part.durability)
+            view = try engine.snapshot()
+            return view
+        }
+        batch.didReachCheckpoint = { [self] index in
+            if let snapshot = try? engine.snapshot() { checkpoints.add(snapshot, at: index, now: 0) }
+        }
         var written = Written()
         let requests = writing
         writing = []
@@ -217,10 +228,17 @@ package class ReplicaShell {
     package final func snapshot() throws(EngineError) -> (
         header: SnapshotHeader, contents: [[(key: [UInt8], value: [UInt8])]]
     ) {
-        let view = try engine.snapshot()
-        let (header, families) = try SnapshotHeader.read(layout, in: view)
+        try snapshot(of: nil, in: engine.snapshot())
+    }
+
+    /// - Parameter scope: `nil` for the whole group.
+    final func snapshot(of scope: CheckScope?, in view: any ReadView) throws(EngineError) -> (
+        header: SnapshotHeader, contents: [[(key: [UInt8], value: [UInt8])]]
+    ) {
+        let (whole, families) = try SnapshotHeader.read(layout, in: view)
+        let header: SnapshotHeader = scope?.restrict(whole) ?? whole
         var contents: [[(key: [UInt8], value: [UInt8])]] = []
-        for family in families {
+        for (name, family) in zip(whole.families, families) where header.families.contains(name) {
             var rows: [(key: [UInt8], value: [UInt8])] = []
             try view.scan(family) { key, value in
                 rows.append((Array(key), Array(value)))

@@ -48,7 +48,7 @@ package final class SimulatedReplica<Machine: StateMachine>: ReplicaShell where 
         written.abandoned += outcome.abandoned
         guard !request.commands.isEmpty else { return }
         let reached = storage.applied.position.index
-        var replies = storage.machine.replies[...]
+        var replies = exchange(&storage.state.replies, with: [])[...]
         for command in request.commands where command.entry.index <= reached {
             var reply: MachineReply?
             if let first = replies.first, first.index == command.entry.index {

@@ -86,6 +86,7 @@ extension World {
         var identity: [UInt8]
         var header: SnapshotHeader
         var contents: [[(key: [UInt8], value: [UInt8])]]
+        var isUnverified: Bool
     }
 
     /// When something that is sent now arrives: `nil` if it is lost; a second time if it is repeated, perhaps very late.

@@ -25,6 +25,7 @@ enum PeerQuestion {
     /// Rows of an export from this one on.
     case readExport(UInt64, from: Int)
     case closeExport(UInt64)
+    case consistency(ConsistencyRequest, life: Incarnation)
     /// A snapshot of the group for the member of this life.
     case snapshot(for: Incarnation)
     case prepareVersion(ClusterVersion)
@@ -43,7 +44,9 @@ enum PeerAnswer {
     case export(ExportOffer)
     /// Rows of an export; none: that was all.
     case rows([FamilyRow])
-    case snapshot(SnapshotHeader, [[FamilyRow]])
+    case snapshot(SnapshotHeader, [[FamilyRow]], isUnverified: Bool)
+    case checkpoint(LogIndex)
+    case digest(ReplicaDigest)
 }
 
 typealias FamilyRow = (key: [UInt8], value: [UInt8])

@@ -17,7 +17,7 @@ extension World {
     /// majority of disks loses data in any system.
     func canLoseDisk(_ node: Int) -> Bool {
         let group = groups[nodes[node].group]
-        guard group.ailing == nil, let leader = leader(of: nodes[node].group),
+        guard group.ailing == nil, !hasSilentDamage(group.gid), let leader = leader(of: nodes[node].group),
             let membership = nodes[leader].shell?.driver.core.membership
         else { return false }
         // The leader may not have looked at it yet, and of two members neither may lose its disk.
@@ -38,6 +38,7 @@ extension World {
         self.random = random
         guard let place else { return }
         report.bitsFlipped += 1
+        silentDamage.flipped.insert(node)
         note(node, "a bit flips in \(place)")
         groups[nodes[node].group].ailing = WorldGroup.Ailing(node: node)
     }

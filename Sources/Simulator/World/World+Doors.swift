@@ -185,7 +185,7 @@ extension World {
         case .group(.outOfStep(let sentence)): refuse(request, KvError(.internal, sentence))
         case .controller(.map(let map)): reply(.map(map), to: request)
         case .controller(.refused(let refusal)): refuse(request, Self.error(refusal))
-        case .bytes: return
+        case .bytes, .group(.checkpoint): return
         }
     }
 

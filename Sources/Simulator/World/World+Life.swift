@@ -146,6 +146,7 @@ extension World {
             queue.schedule(.step(node: node, life: life), at: now + delay(knobs.stepInterval))
         } else {
             nodes[node].driver = newDriver(node, shell)
+            monitorConsistency(on: node)
             try pump(node)
         }
     }

@@ -15,7 +15,7 @@ extension World {
         guard try reader.frozen(shard) != nil else { return }
         frozenAt[shard] = frozenAt[shard] ?? now
         mayLoseTarget(of: shard)
-        frozen[shard] = try reader.hashes(shard.shard)
+        frozen[shard] = try undamagedHashes(shard.shard, reader, in: view)
         let family = try reader.family(shard.shard)
         for (key, name) in subjects.flatMap({ key in names(key).map { (key, $0) } }) {
             guard Slot.shard(of: name, shardCount: knobs.shardCount) == shard.shard else { continue }

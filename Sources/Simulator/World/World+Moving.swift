@@ -241,14 +241,13 @@ extension World {
             world.nodes[node].core?.endReceiving(turn)
             switch result {
             case .failure(let failure): try hear(&world, Self.failed(failure))
-            case .success(.snapshot(let header, let contents)):
+            case .success(.snapshot(let header, let contents, let isUnverified)):
                 guard world.prepare(try ClusterVersion(of: header), on: node) else {
                     return try hear(&world, .failed(MoveAnswer.Failure("the snapshot has a newer cluster version")))
                 }
-                guard let shell = world.nodes[node].shell else { return }
                 world.note(node, "loaded snapshot at \(header.applied.position) for what it lacks")
                 world.report.snapshots += 1
-                world.post(.install(try shell.load(header, contents)), to: node)
+                try world.install(header, contents, isUnverified: isUnverified, on: node)
                 try hear(&world, .done)
             case .success: try world.violate("a question was answered as another one")
             }

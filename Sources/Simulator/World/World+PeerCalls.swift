@@ -162,7 +162,7 @@ extension World {
         case .success(.rows(let rows)): return 96 + bytes(rows)
         case .success(.changes(let page, _)):
             return page.rows.reduce(96) { $0 + $1.key.count + ($1.value?.count ?? 0) + 8 }
-        case .success(.snapshot(_, let contents)): return contents.reduce(300) { $0 + bytes($1) }
+        case .success(.snapshot(_, let contents, _)): return contents.reduce(300) { $0 + bytes($1) }
         case .success, .failure: return 96
         }
     }
@@ -182,6 +182,7 @@ extension World {
         case .openExport(let shard, _, _): "for an export of \(shard)"
         case .readExport(_, let row): "for rows from \(row)"
         case .prepareVersion(let version): "to prepare for version \(version)"
+        case .consistency(let request, _): "for \(request)"
         case .closeExport: "to close an export"
         case .snapshot: "for a snapshot"
         }

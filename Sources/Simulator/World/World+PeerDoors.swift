@@ -76,6 +76,7 @@ extension World {
         case .closeExport(let id):
             if nodes[node].desks.exports.close(id) { nodes[node].desks.files[id] = nil }
             try then(&self, .success(.done))
+        case .consistency(let request, let life): try serve(request, for: life, on: node, then: then)
         case .snapshot(let life): try openSnapshot(for: life, on: node, then: then)
         case .map, .command:
             try then(&self, .failure(PeerFailure(KvError(.failedPrecondition, "this is no controller"))))
@@ -158,7 +159,7 @@ extension World {
     private mutating func answer(
         _ question: SourceQuestion, on node: Int, then: @escaping PeerContinuation
     ) throws {
-        var call = SourceCall(question)
+        var call = SourceCall(question, needsQuorum: try comparesReplicas(node))
         call.plant = options.plant?.inMoves
         let step = call.begin(&nodes[node].desks.source, now: now)
         giveTurns(node)
@@ -181,7 +182,7 @@ extension World {
             if let shard = call.thawed { handedOver(shard, .stays, node) }
             try then(&self, .success(.done))
         case .refused(let error, let alarm):
-            if let alarm { try violate("\(nodes[node].name): \(alarm)") }
+            if let alarm, !silentDamage.affects(node) { try violate("\(nodes[node].name): \(alarm)") }
             try then(&self, .failure(PeerFailure(error)))
         case .propose(let command):
             propose(command.encoded, on: node) { world, result in
@@ -189,6 +190,13 @@ extension World {
                 case .success(.group(.stepped)): try heard(.stepped, &world)
                 case .success(.group(.outOfStep(let why))): try heard(.outOfStep(why), &world)
                 case .success: try world.violate("the state machine returned an unexpected result type")
+                case .failure(let error): try then(&world, .failure(PeerFailure(error)))
+                }
+            }
+        case .confirm(let shard, let isFrozen, let index):
+            try confirm(shard, isFrozen: isFrozen, at: index, on: node) { world, result in
+                switch result {
+                case .success(let hashes): try heard(.confirmed(hashes), &world)
                 case .failure(let error): try then(&world, .failure(PeerFailure(error)))
                 }
             }
@@ -233,6 +241,9 @@ extension World {
     private mutating func openExport(
         _ shard: ShardEpoch, isWhole: Bool, on node: Int, then: @escaping PeerContinuation
     ) throws {
+        if let refusal = try marks(node).refusal(of: .shard(shard.shard)) {
+            return try then(&self, .failure(PeerFailure(refusal)))
+        }
         for id in nodes[node].desks.exports.removeIdle(now: now) { nodes[node].desks.files[id] = nil }
         var subject = ExportTable.Subject(shard: shard, formats: [ChunkFormat.portable], isWhole: isWhole)
         let record = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards[shard.shard]
@@ -318,7 +329,7 @@ extension World {
         for life: Incarnation, on node: Int, then: @escaping PeerContinuation
     ) throws {
         guard let shell = nodes[node].shell else { return }
-        guard shell.driver.core.membership.members.contains(where: { $0.incarnation == life }) else {
+        guard let member = shell.driver.core.membership.members.first(where: { $0.incarnation == life }) else {
             let error = KvError(.failedPrecondition, "the receiver is not a member of the group")
             return try then(&self, .failure(PeerFailure(error)))
         }
@@ -326,13 +337,10 @@ extension World {
             let error = KvError(.unavailable, "this node waits for a snapshot itself")
             return try then(&self, .failure(PeerFailure(error)))
         }
-        let (header, contents): (SnapshotHeader, [[FamilyRow]])
-        do throws(EngineError) { (header, contents) = try snapshot(of: shell) } catch {
-            try noticeDamage(node, error)
-            return try then(&self, .failure(PeerFailure(KvError(.internal, error.description))))
-        }
-        after(UInt64.random(in: 5...(isCalm ? 200 : 1_500), using: &random), on: node) { world in
-            try then(&world, .success(.snapshot(header, contents)))
+        try verifiedSnapshot(for: member.id, on: node) { world, result in
+            world.after(UInt64.random(in: 5...(world.isCalm ? 200 : 1_500), using: &world.random), on: node) {
+                try then(&$0, result)
+            }
         }
     }
 }

@@ -157,11 +157,13 @@ extension World {
     }
 
     private mutating func sendSnapshot(_ node: Int, to member: Member) throws {
+        try verifiedSnapshot(for: member.id, on: node) { try $0.send($1, from: node, to: member) }
+    }
+
+    private mutating func send(_ export: PeerResult, from node: Int, to member: Member) throws {
         guard let shell = nodes[node].shell else { return }
-        let (header, contents): (SnapshotHeader, [[FamilyRow]])
-        do throws(EngineError) { (header, contents) = try snapshot(of: shell) } catch {
+        guard case .success(.snapshot(let header, let contents, let isUnverified)) = export else {
             // Nothing is sent, and it is tried again after a while.
-            try noticeDamage(node, error)
             return queue.schedule(
                 .input(node: node, life: nodes[node].life, .snapshotEnded(to: member.id, nil)),
                 at: now + delay(network.diskDelayMax))
@@ -180,7 +182,8 @@ extension World {
             .snapshotArrives(
                 SnapshotParcel(
                     from: node, fromLife: nodes[node].life, to: members[target],
-                    identity: groups[nodes[node].group].identity, header: header, contents: contents)),
+                    identity: groups[nodes[node].group].identity, header: header, contents: contents,
+                    isUnverified: isUnverified)),
             at: arrival)
     }
 
@@ -191,11 +194,10 @@ extension World {
         if isFull { note(parcel.to, "no disk space for a snapshot") }
         let version: ClusterVersion = try ClusterVersion(of: parcel.header)
         let isAccepted: Bool = nodes[parcel.to].shell != nil && !isFull && prepare(version, on: parcel.to)
-        if let shell = nodes[parcel.to].shell, isAccepted {
-            let install = try shell.load(parcel.header, parcel.contents)
+        if isAccepted {
             note(parcel.to, "loaded snapshot at \(position)")
             report.snapshots += 1
-            post(.install(install), to: parcel.to)
+            try install(parcel.header, parcel.contents, isUnverified: parcel.isUnverified, on: parcel.to)
         }
         guard nodes[parcel.from].shell != nil, nodes[parcel.from].life == parcel.fromLife else { return }
         let delivered = isAccepted ? position.index : nil

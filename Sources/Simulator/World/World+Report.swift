@@ -33,6 +33,10 @@ extension World {
         /// Bits that flipped on disks, and disks that were lost, for that or another reason.
         public var bitsFlipped = 0
         public var disksLost = 0
+        public var silentlyDamaged: Int = 0
+        public var repairs: Int = 0
+        /// Silent damage in the only independent copy of a group's current state.
+        public var undetectable: Int = 0
         public var damaged = 0
         /// Operations of clients, by what they heard.
         public var answered = 0
@@ -72,6 +76,9 @@ extension World {
             writesLost += other.writesLost
             bitsFlipped += other.bitsFlipped
             disksLost += other.disksLost
+            silentlyDamaged += other.silentlyDamaged
+            repairs += other.repairs
+            undetectable += other.undetectable
             damaged += other.damaged
             answered += other.answered
             failed += other.failed
@@ -90,6 +97,7 @@ extension World {
                 "\(virtualTime / 1_000) virtual seconds, \(nodes) nodes, \(events) events, \(elections) elections, "
                 + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
                 + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed (\(inherited) after a restart), "
+                + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =

@@ -274,7 +274,7 @@ extension World {
         look(incoming.call, on: node, incoming.then)
     }
 
-    private static func hashes(of rows: [FamilyRow]) -> ShardHashes {
+    static func hashes(of rows: [FamilyRow]) -> ShardHashes {
         var hashes = ShardHashes()
         for row in rows {
             row.key.withUnsafeBytes { key in

@@ -125,6 +125,7 @@ public struct World {
     var activatedBy: [ShardEpoch: LogIndex] = [:]
     var expiries: ExpiryModel = ExpiryModel()
     var holds = HoldModel()
+    var silentDamage: SilentDamage = SilentDamage()
     var losses = TargetLosses()
     /// Every move that a map has had.
     var moved: Set<ShardEpoch> = []

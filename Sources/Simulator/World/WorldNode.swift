@@ -123,6 +123,7 @@ final class WorldNode {
         /// Whoever writes into a shard faster than it is copied.
         var braked = BrakedWrites<World.Request>()
         var target = TargetDesk()
+        var consistency: ConsistencyState = ConsistencyState()
         var exports = ExportTable()
         var files: [UInt64: ExportFile] = [:]
         /// What is being fetched.

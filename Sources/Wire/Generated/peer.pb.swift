@@ -216,6 +216,15 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
     set {what = .copy(newValue)}
   }
 
+  /// One scope as of a checkpoint entry, for a member that replaces its copy.
+  public var repair: Flotilla_V1_RepairCopy {
+    get {
+      if case .repair(let v)? = what {return v}
+      return Flotilla_V1_RepairCopy()
+    }
+    set {what = .repair(newValue)}
+  }
+
   /// Forms in which the receiver takes families (docs/reference/formats.md, "Exported families").
   public var formats: [String] = []
 
@@ -234,8 +243,30 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
     case shard(Flotilla_V1_ShardEpoch)
     /// The whole group, for a tool that is no member. Always in portable chunks.
     case copy(Flotilla_V1_GroupCopy)
+    /// One scope as of a checkpoint entry, for a member that replaces its copy.
+    case repair(Flotilla_V1_RepairCopy)
 
   }
+
+  public init() {}
+}
+
+public nonisolated struct Flotilla_V1_RepairCopy: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// "metadata" or "shard/N".
+  public var scope: String = String()
+
+  public var index: UInt64 = 0
+
+  public var receiver: UInt64 = 0
+
+  /// An operator chose the sender's copy, so it is not compared with others.
+  public var trusted: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 }
@@ -278,6 +309,9 @@ public nonisolated struct Flotilla_V1_Export: Sendable {
   public var hasSource: Bool {self._source != nil}
   /// Clears the value of `source`. Subsequent reads from it will return its default value.
   public mutating func clearSource() {self._source = nil}
+
+  /// Of a Raft snapshot: no second replica has confirmed its content.
+  public var unverified: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1090,7 +1124,7 @@ nonisolated extension Flotilla_V1_Party: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OpenExportRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0\u{2}\u{1f}repair\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1138,6 +1172,19 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
       case 7: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.whole) }()
       case 9: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
+      case 40: try {
+        var v: Flotilla_V1_RepairCopy?
+        var hadOneofValue = false
+        if let current = self.what {
+          hadOneofValue = true
+          if case .repair(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.what = .repair(v)
+        }
+      }()
       default: break
       }
     }
@@ -1180,6 +1227,9 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if self.newestVersion != 0 {
       try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 9)
     }
+    try { if case .repair(let v)? = self.what {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1191,6 +1241,51 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if lhs.formats != rhs.formats {return false}
     if lhs.whole != rhs.whole {return false}
     if lhs.newestVersion != rhs.newestVersion {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_RepairCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".RepairCopy"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scope\0\u{1}index\0\u{1}receiver\0\u{1}trusted\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.scope) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.receiver) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.trusted) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.scope.isEmpty {
+      try visitor.visitSingularStringField(value: self.scope, fieldNumber: 1)
+    }
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 2)
+    }
+    if self.receiver != 0 {
+      try visitor.visitSingularUInt64Field(value: self.receiver, fieldNumber: 3)
+    }
+    if self.trusted != false {
+      try visitor.visitSingularBoolField(value: self.trusted, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_RepairCopy, rhs: Flotilla_V1_RepairCopy) -> Bool {
+    if lhs.scope != rhs.scope {return false}
+    if lhs.index != rhs.index {return false}
+    if lhs.receiver != rhs.receiver {return false}
+    if lhs.trusted != rhs.trusted {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1228,7 +1323,7 @@ nonisolated extension Flotilla_V1_GroupCopy: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Export"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0\u{2}$unverified\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1240,6 +1335,7 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
       case 2: try { try decoder.decodeSingularBytesField(value: &self.header) }()
       case 3: try { try decoder.decodeRepeatedBytesField(value: &self.manifests) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._source) }()
+      case 40: try { try decoder.decodeSingularBoolField(value: &self.unverified) }()
       default: break
       }
     }
@@ -1262,6 +1358,9 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     try { if let v = self._source {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
+    if self.unverified != false {
+      try visitor.visitSingularBoolField(value: self.unverified, fieldNumber: 40)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1270,6 +1369,7 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.header != rhs.header {return false}
     if lhs.manifests != rhs.manifests {return false}
     if lhs._source != rhs._source {return false}
+    if lhs.unverified != rhs.unverified {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

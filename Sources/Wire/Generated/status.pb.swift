@@ -353,6 +353,22 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._snapshotsSent = newValue}
   }
 
+  /// Since the process started: checks that the node ran, differences that it found, and own copies that it replaced.
+  public var consistencyChecks: UInt64 {
+    get {_storage._consistencyChecks}
+    set {_uniqueStorage()._consistencyChecks = newValue}
+  }
+
+  public var consistencyMismatches: UInt64 {
+    get {_storage._consistencyMismatches}
+    set {_uniqueStorage()._consistencyMismatches = newValue}
+  }
+
+  public var consistencyRepairs: UInt64 {
+    get {_storage._consistencyRepairs}
+    set {_uniqueStorage()._consistencyRepairs = newValue}
+  }
+
   public var shards: [Flotilla_V1_ShardStatus] {
     get {_storage._shards}
     set {_uniqueStorage()._shards = newValue}
@@ -1081,7 +1097,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1101,6 +1117,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _config: UInt64 = 0
     var _snapshotsInstalled: UInt64 = 0
     var _snapshotsSent: UInt64 = 0
+    var _consistencyChecks: UInt64 = 0
+    var _consistencyMismatches: UInt64 = 0
+    var _consistencyRepairs: UInt64 = 0
     var _shards: [Flotilla_V1_ShardStatus] = []
     var _members: [Flotilla_V1_Member] = []
     var _clusterID: Data = Data()
@@ -1151,6 +1170,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _config = source._config
       _snapshotsInstalled = source._snapshotsInstalled
       _snapshotsSent = source._snapshotsSent
+      _consistencyChecks = source._consistencyChecks
+      _consistencyMismatches = source._consistencyMismatches
+      _consistencyRepairs = source._consistencyRepairs
       _shards = source._shards
       _members = source._members
       _clusterID = source._clusterID
@@ -1232,6 +1254,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 38: try { try decoder.decodeSingularEnumField(value: &_storage._conditionReason) }()
         case 39: try { try decoder.decodeSingularMessageField(value: &_storage._versions) }()
         case 40: try { try decoder.decodeRepeatedMessageField(value: &_storage._alarms) }()
+        case 60: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyChecks) }()
+        case 61: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyMismatches) }()
+        case 62: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyRepairs) }()
         default: break
         }
       }
@@ -1364,6 +1389,15 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if !_storage._alarms.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._alarms, fieldNumber: 40)
       }
+      if _storage._consistencyChecks != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._consistencyChecks, fieldNumber: 60)
+      }
+      if _storage._consistencyMismatches != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._consistencyMismatches, fieldNumber: 61)
+      }
+      if _storage._consistencyRepairs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._consistencyRepairs, fieldNumber: 62)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1390,6 +1424,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._config != rhs_storage._config {return false}
         if _storage._snapshotsInstalled != rhs_storage._snapshotsInstalled {return false}
         if _storage._snapshotsSent != rhs_storage._snapshotsSent {return false}
+        if _storage._consistencyChecks != rhs_storage._consistencyChecks {return false}
+        if _storage._consistencyMismatches != rhs_storage._consistencyMismatches {return false}
+        if _storage._consistencyRepairs != rhs_storage._consistencyRepairs {return false}
         if _storage._shards != rhs_storage._shards {return false}
         if _storage._members != rhs_storage._members {return false}
         if _storage._clusterID != rhs_storage._clusterID {return false}

@@ -39,6 +39,9 @@ extension NodeStatus {
         isShortOfSpace = wire.shortOfSpace
         clockAhead = wire.clockAheadMs
         (snapshotsInstalled, snapshotsSent) = (wire.snapshotsInstalled, wire.snapshotsSent)
+        consistency.checks = wire.consistencyChecks
+        consistency.mismatches = wire.consistencyMismatches
+        consistency.repairs = wire.consistencyRepairs
         members = wire.members.map { Member($0) }
         shards = wire.shards.compactMap { ShardStatus($0) }
         hotKeys = wire.hotKeys.map { HotKey(key: $0.key.array, reads: $0.reads, writes: $0.writes) }
@@ -105,6 +108,9 @@ extension NodeStatus {
         wire.shortOfSpace = isShortOfSpace
         wire.clockAheadMs = clockAhead
         (wire.snapshotsInstalled, wire.snapshotsSent) = (snapshotsInstalled, snapshotsSent)
+        wire.consistencyChecks = consistency.checks
+        wire.consistencyMismatches = consistency.mismatches
+        wire.consistencyRepairs = consistency.repairs
         wire.members = members.map(\.wire)
         wire.shards = shards.map { $0.wire(of: gid) }
         wire.hotKeys = hotKeys.map { hot in

@@ -9,7 +9,7 @@ import Server
 struct GroupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group", abstract: "Run and manage shard groups.",
-        subcommands: [Serve.self, Status.self, MemberVerb.self, RecoverCommand.self])
+        subcommands: [Serve.self, Status.self, CheckCommand.self, MemberVerb.self, RecoverCommand.self])
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -32,10 +32,16 @@ struct GroupVerb: AsyncParsableCommand {
                 """
         )
         var moveTimeout = ServeOptions.moveTimeoutDefault
+        @Option(help: "Seconds between background consistency checks; 0 (off) to 31536000.")
+        var checkInterval: Int = ServeOptions.checkIntervalDefault
+        @Option(help: "MiB per second that a background consistency check reads; 1 to 1048576.")
+        var checkRate: Int = ServeOptions.checkRateDefault
         @OptionGroup var resp: RESPArguments
 
         func validate() throws {
             try require("--move-timeout", moveTimeout, in: ServeOptions.moveTimeoutRange, "seconds")
+            try require("--check-interval", checkInterval, in: 0...31_536_000, "seconds")
+            try require("--check-rate", checkRate, in: 1...1_048_576)
             if gid == .none { throw ValidationError("--gid 0 means \"no group\"; choose another.") }
             _ = try addressList(controllers, "--controllers")
         }
@@ -47,6 +53,7 @@ struct GroupVerb: AsyncParsableCommand {
                 engine: serve.engine, listen: serve.listen, retainedEntries: serve.retain, httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate,
                 moveTimeoutSeconds: moveTimeout)
+            (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)

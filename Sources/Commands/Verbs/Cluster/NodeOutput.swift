@@ -89,6 +89,7 @@ struct NodeOutput: Encodable {
     var clusterVersion: ClusterVersion?
     var finalizationPending: Bool?
     var alarms: [NodeStatus.Alarm]?
+    var consistency: NodeStatus.Consistency?
     var config: UInt64?
     var firstIndex: UInt64?
     var lastIndex: UInt64?
@@ -125,6 +126,7 @@ struct NodeOutput: Encodable {
         clusterVersion = status.versions?.active
         finalizationPending = status.versions?.isFinalizationPending
         alarms = status.alarms
+        if status.gid != .controller { consistency = status.consistency }
         config = status.config
         firstIndex = status.firstIndex
         lastIndex = status.lastIndex

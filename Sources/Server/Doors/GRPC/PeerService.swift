@@ -19,6 +19,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     let node: Node<Machine>
     /// `nil` in a controller's node, which has no shards.
     let moves: Moves?
+    let verifier: any ExportVerifier
 
     private func needMoves() throws -> Moves {
         guard let moves else { throw RPCError(code: .unimplemented, message: "a controller node has no shards") }
@@ -103,6 +104,11 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             _ = try needMoves()
             question = .shard(ShardEpoch(shard), isWhole: request.whole)
         case .copy(let copy): question = .copy(fromLeader: copy.fromLeader)
+        case .repair(let repair):
+            question = .repair(
+                RepairRequest(
+                    scope: try CheckScope(wire: repair.scope), index: repair.index,
+                    receiver: ReplicaID(repair.receiver), isTrusted: repair.trusted))
         case nil: throw KvError(.invalidArgument, "the request names nothing to export")
         }
         let offer = try await node.openExport(
@@ -110,9 +116,12 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             of: Party(
                 clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array),
             formats: request.formats, receiverSupports: ClusterVersion(reported: request.newestVersion),
-            openShard: { try await needMoves().source.openExport(of: $0, isWhole: $1, formats: request.formats) })
+            verifier: verifier,
+            openShard: { try await needMoves().source.openExport(of: $0, isWhole: $1, formats: request.formats) },
+            openRepair: { try await needMoves().source.comparer.repairExport($0, formats: request.formats) })
         var export = Flotilla_V1_Export()
         export.id = offer.id
+        export.unverified = offer.isUnverified
         export.header = Data(offer.header)
         export.manifests = try offer.manifests.map { try JSONEncoder().encode($0) }
         if let source = offer.source {

@@ -1,0 +1,38 @@
+internal import Bytes
+package import Engines
+package import RaftLog
+internal import Synchronization
+
+/// Reads of a replica's state at an exact log index.
+extension ReplicaHost {
+    /// The state right after the checkpoint entry at `index`. Only the first caller gets it, and must close it.
+    package func claimCheckpoint(at index: LogIndex) -> (any ReadSnapshot)? {
+        checkpoints.withLock { $0.claim(index) }
+    }
+
+    /// Closes unclaimed snapshots. Call it about once a second.
+    package func expireCheckpoints() { checkpoints.withLock { $0.expire(now: HostClock.monotonic()) } }
+
+    /// Makes a leader announce its commit index, and a follower apply, without waiting for the next tick.
+    package func expedite() { post(.expedite) }
+
+    /// Returns false if the entry is not applied in time, or if the task is cancelled.
+    package func waitUntilApplied(_ index: LogIndex, timeout: Duration) async -> Bool {
+        let start: ContinuousClock.Instant = .now
+        while status.applied < index {
+            let waited: Duration = .now - start
+            guard waited < timeout, !Task.isCancelled else { return false }
+            expedite()
+            try? await Task.sleep(for: min(.microseconds(100) + waited / 8, .milliseconds(20)), tolerance: .zero)
+        }
+        return true
+    }
+
+    /// See `ReplicaDriver.holdLog`.
+    package func holdLog(for duration: Milliseconds) { post(.holdLog(duration)) }
+
+    /// Keeps the log from the applied index on, for a member that is about to receive a snapshot.
+    package func retainLog(for member: ReplicaID) {
+        post(.snapshotStarted(to: member, LogPosition(index: status.applied, term: 0)))
+    }
+}

@@ -1,0 +1,82 @@
+internal import Engines
+internal import Keyspace
+internal import Logging
+internal import RaftHost
+internal import RaftLog
+internal import Sharding
+
+/// Exports of a shard group's state, checked against the other replicas at the same log index.
+extension ReplicaComparer: ExportVerifier {
+    private static let disputedSnapshotDelay: Duration = .seconds(5)
+
+    func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
+        guard try node.activeVersion() >= .v3 else { return try await export(nil) }
+        if let refusal = node.integrity.marks.refusal(of: nil) { throw refusal }
+        // A leader retries a refused snapshot at once, and each attempt scans every replica.
+        if receiver != nil, node.integrity.hasDispute { try await Task.sleep(for: Self.disputedSnapshotDelay) }
+        if let receiver { node.host?.retainLog(for: receiver) }
+        let index: LogIndex
+        do { index = try await checkpoint() } catch {
+            // The group may be unable to commit until the receiver has this snapshot.
+            guard receiver != nil else { throw error }
+            var offer: ExportOffer = try await export(nil)
+            offer.isUnverified = true
+            return offer
+        }
+        return try await verify(receiver == nil ? .backup : .snapshot, of: nil, at: index, for: receiver, export)
+    }
+
+    /// One scope as of a checkpoint, for the member that repairs its copy.
+    func repairExport(_ request: RepairRequest, formats: [String]) async throws -> ExportOffer {
+        if let refusal = node.integrity.marks.refusal(of: request.scope) { throw refusal }
+        let host: ReplicaHost<GroupMachine> = try witness.runningHost()
+        let export: @Sendable (any ReadSnapshot) async throws -> ExportOffer = { [node] snapshot in
+            try await node.exports.open(in: node.directory.staging) { directory, _ in
+                let header: SnapshotHeader = request.scope.restrict(
+                    try SnapshotHeader.read(node.layout, in: snapshot).header)
+                let families: [FamilyID] = try header.families.compactMap { try node.layout.family($0, in: snapshot) }
+                let bytes: UInt64 = try families.reduce(0) { try $0 + node.engine.statistics(of: $1).bytes }
+                let promise: DiskRoom.Promise = try node.promiseRoom(for: "an export of \(request.scope)", bytes)
+                defer { withExtendedLifetime(promise) {} }
+                let manifests: [FamilyManifest] = try families.enumerated().map {
+                    try host.export($1, from: snapshot, formats: formats, to: "\(directory)/\($0)")
+                }
+                return (header.encoded, manifests)
+            }
+        }
+        if request.isTrusted, node.integrity.marks.unverifiedAt == nil {
+            return try await exportCheckpoint(at: request.index, export)
+        }
+        return try await verify(.repair, of: request.scope, at: request.index, for: request.receiver, export)
+    }
+
+    private func verify(
+        _ purpose: DigestTally.Purpose, of scope: CheckScope?, at index: LogIndex, for receiver: ReplicaID?,
+        _ export: (any ReadSnapshot) async throws -> ExportOffer
+    ) async throws -> ExportOffer {
+        let request: DigestRequest = DigestRequest(.range(DigestRange(scope: scope)), at: index)
+        var (offer, tally): (ExportOffer, DigestTally) = try await compare(request, receiver: receiver) {
+            let offer: ExportOffer = try await exportCheckpoint(at: index, export)
+            let digest: ReplicaDigest = ReplicaDigest(
+                exported: try SnapshotHeader(encoded: offer.header), contentHashes: offer.manifests.map(\.contentHash),
+                marks: node.integrity.marks)
+            return (offer, digest)
+        }
+        do { offer.isUnverified = try !tally.approve(purpose, from: node.id) } catch {
+            node.exports.close(offer.id)
+            throw error
+        }
+        return offer
+    }
+
+    private func exportCheckpoint(
+        at index: LogIndex, _ export: (any ReadSnapshot) async throws -> ExportOffer
+    ) async throws -> ExportOffer {
+        let snapshot: any ReadSnapshot = try await witness.claimCheckpoint(at: index)
+        defer { snapshot.close() }
+        do { return try await export(snapshot) } catch let error as EngineError where error.isDamage {
+            node.host?.noteDamage(error)
+            throw KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
+        }
+    }
+}

@@ -1,0 +1,152 @@
+internal import Engines
+internal import Keyspace
+internal import Logging
+internal import RaftHost
+internal import RaftLog
+internal import Sharding
+internal import Synchronization
+
+/// Serves the consistency requests that concern this replica alone.
+final class ReplicaWitness: Sendable {
+    /// A replica that lags more than this is left out of a comparison.
+    private static let applyTimeout: Duration = .seconds(5)
+    /// The time in which a replica reaches the checkpoint of its repair and reports that it is paused.
+    private static let repairStartTime: Milliseconds = 1_000
+
+    private struct State {
+        var bases: [ShardID: MigrationBase] = [:]
+        var scans: [ShardEpoch: Task<Void, any Error>] = [:]
+        var lastRepair: (member: ReplicaID, startedAt: Milliseconds)?
+        var repairedAt: [CheckScope: LogIndex] = [:]
+    }
+
+    let node: Node<GroupMachine>
+    private let state: Mutex<State> = Mutex(State())
+
+    init(node: Node<GroupMachine>) { self.node = node }
+
+    func runningHost() throws -> ReplicaHost<GroupMachine> {
+        guard let host = node.host else { throw node.unavailable() }
+        return host
+    }
+
+    func requireVersion() throws {
+        try VersionGate.checkFeature("the consistency check", needs: .v3, active: node.activeVersion())
+    }
+
+    // MARK: - Checkpoints
+
+    /// On the leader. Returns the entry's log index.
+    func proposeCheckpoint(_ id: UInt64, repairing member: ReplicaID?) async throws -> LogIndex {
+        try requireVersion()
+        if let member { try await admitRepair(of: member) }
+        guard case .checkpoint(let index) = try await node.propose(GroupCommand.checkpoint(id: id).encoded) else {
+            throw KvError(.internal, "the state machine returned an unexpected result type")
+        }
+        node.host?.expedite()
+        return index
+    }
+
+    /// Only one replica pauses at a time.
+    private func admitRepair(of member: ReplicaID) async throws {
+        let paused: [Bool] = await node.fellows.filter { $0.id != member }.concurrentMap { [node] in
+            await node.identify(node.address(of: $0))?.blockedAt ?? 0 > 0
+        }
+        let now: Milliseconds = HostClock.monotonic()
+        try state.withLock { state in
+            let isStarting: Bool =
+                state.lastRepair.map { $0.member != member && now < $0.startedAt + Self.repairStartTime } ?? false
+            if isStarting || paused.contains(true) { throw KvError(.busy, "another replica is fetching a shard") }
+            state.lastRepair = (member, now)
+        }
+    }
+
+    /// The caller closes the snapshot.
+    func claimCheckpoint(at index: LogIndex) async throws -> any ReadSnapshot {
+        try await waitUntilApplied(index)
+        guard let snapshot = node.host?.claimCheckpoint(at: index) else {
+            throw KvError(.unavailable, "node \(node.id) no longer holds its state at log index \(index)")
+        }
+        return snapshot
+    }
+
+    private func waitUntilApplied(_ index: LogIndex) async throws {
+        guard try await runningHost().waitUntilApplied(index, timeout: Self.applyTimeout) else {
+            throw KvError(.unavailable, "node \(node.id) has not applied log index \(index)")
+        }
+    }
+
+    // MARK: - Digests
+
+    func digest(_ request: DigestRequest) async throws -> ReplicaDigest {
+        switch request.subject {
+        case .migration(let shard, let isFrozen):
+            try await waitUntilApplied(request.index)
+            return try await statement(about: shard, isFrozen: isFrozen).digest
+        case .range(let range):
+            let snapshot: any ReadSnapshot = try await claimCheckpoint(at: request.index)
+            defer { snapshot.close() }
+            return try await offloadLong { [node] in
+                try node.noticingDamage { try ReplicaDigest(range, of: node.layout, in: snapshot) }
+            }
+        }
+    }
+
+    /// Scans the shard once per migration.
+    func statement(about shard: ShardEpoch, isFrozen: Bool) async throws -> MigrationBase.Statement {
+        let lookUp: @Sendable () throws -> MigrationBase.Statement? = { [self] in
+            let snapshot: any ReadSnapshot = try node.engine.snapshot()
+            defer { snapshot.close() }
+            return try state.withLock { $0.bases[shard.shard] }?.statement(
+                about: shard, isFrozen: isFrozen, of: node.layout, in: snapshot, marks: node.integrity.marks)
+        }
+        if let known = try await offload(lookUp) { return known }
+        try await state.withLock { state in
+            let task: Task<Void, any Error> = state.scans[shard] ?? Task { try await self.scan(shard) }
+            state.scans[shard] = task
+            return task
+        }.value
+        if let known = try await offload(lookUp) { return known }
+        throw KvError(.unavailable, "shard \(shard.shard) is not migrating under epoch \(shard.epoch)")
+    }
+
+    private func scan(_ shard: ShardEpoch) async throws {
+        defer { state.withLock { $0.scans[shard] = nil } }
+        let base: MigrationBase? = try await offloadLong { [node] in
+            let snapshot: any ReadSnapshot = try node.engine.snapshot()
+            defer { snapshot.close() }
+            return try MigrationBase(scanning: shard, in: GroupReader(node.layout, in: snapshot))
+        }
+        if let base { state.withLock { $0.bases[shard.shard] = base } }
+    }
+
+    // MARK: - Marks
+
+    func quarantine(_ scope: CheckScope, _ mark: ReplicaMarks.Quarantine) async throws {
+        try VersionGate.checkFeature("a repair", needs: .v3, active: node.preparedVersion)
+        let host: ReplicaHost<GroupMachine> = try runningHost()
+        guard mark.index >= state.withLock({ $0.repairedAt[scope] ?? 0 }),
+            node.integrity.marks.quarantined[scope] == nil || mark.trusted != nil
+        else { return }
+        try await offload { [node] in
+            try host.stage(ReplicaMarks.quarantineName(scope), mark.row)
+            try node.integrity.reload()
+        }
+        host.handOver()
+    }
+
+    /// Reports about earlier log indexes are ignored from now on.
+    func noteRepair(of scope: CheckScope, at index: LogIndex) { state.withLock { $0.repairedAt[scope] = index } }
+
+    /// Deletes staged rows, and resumes apply if it waits for one of them.
+    ///
+    /// - Parameter note: deletes only the rows with this content.
+    func removeMarks(_ names: [String], noted note: [UInt8]? = nil) async throws {
+        let host: ReplicaHost<GroupMachine> = try runningHost()
+        try await offload { [node] in
+            try host.discardStaged(names, noted: note)
+            host.tryStagedAgain()
+            try node.integrity.reload()
+        }
+    }
+}
