@@ -496,7 +496,7 @@ public struct Conversation: Sendable {
             if case .value(let value, let end, let version) = answer {
                 expected = version == 0 ? .unchanged(value, end: end) : .version(version)
             }
-            guards.append(KeyGuard(step.key, expected))
+            guards.append(KeyGuard(step.key, expected, absentSince: answer == .absent ? outcome.readVersion : 0))
         }
         return heldBytes <= Self.queueBytesMax && guards.count <= Self.guardsMax ? .ok : watchNothing()
     }

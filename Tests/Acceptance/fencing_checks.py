@@ -1,6 +1,7 @@
 """Replaced owners that come back, and key versions after data loss."""
 
 import copy
+import re
 import time
 
 from checks import check
@@ -62,6 +63,9 @@ def fencing_outlasts_restarts_after_give_up(engine):
 
         old.start()
         require_no_service([old])
+        with Line(old.resp_port) as line:
+            moved = rb"-MOVED \d+ 127.0.0.1:%d" % new.resp_port
+            wait_for("a redirect", lambda: re.fullmatch(moved, line.ask("GET", "k")))
         cluster.group(0)[0].kill()
         restart([old])
         require_no_service([old])
@@ -112,3 +116,21 @@ def fencing_discards_the_copy_of_a_force_aborted_target(engine):
         cluster.run("kv", "put", "k", "newest")
         versions.append(version(cluster, "k"))
         require(versions[0] < versions[1] < versions[2], f"versions do not increase: {versions}")
+
+
+@check(["rocksdb"])
+def watch_on_an_absent_key_sees_a_set_and_delete(engine):
+    with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
+        cluster.run("upgrade", "finalize")
+        # The leader serves the commands itself, and the followers forward them.
+        for node in cluster.group(100):
+            for key, expected in (("k", b"*-1"), ("other", ("*", b"+OK"))):
+                with Line(node.resp_port) as line:
+                    require(line.ask("WATCH", "k") == b"+OK", "WATCH failed")
+                    with Line(node.resp_port) as writer:
+                        writer.ask("SET", key, "v")
+                        writer.ask("DEL", key)
+                    line.ask("MULTI")
+                    line.ask("SET", "{k}2", "v")
+                    reply = line.ask("EXEC")
+                    require(reply == expected, f"after {key} was set and deleted, EXEC returned {reply}")

@@ -47,6 +47,7 @@ final class RedisDesk: Sendable {
     /// Whether another node is to be asked for a key, as far as this one knows. Where clients find that out it never is.
     func isElsewhere(_ key: [UInt8]) -> Bool {
         guard proxy != nil else { return false }
+        if front.fence.refusal(of: front.shard(ofKey: key)) != nil { return true }
         guard front.node.host?.status.role == .leader, let map = front.map, map.shardCount > 0 else { return true }
         return map[Slot.shard(of: key, shardCount: map.shardCount)].gid != front.node.options.gid
     }

@@ -109,7 +109,9 @@ final class RedisDirectory: Sendable {
             for address in Set(map.groups.values.flatMap(\.addresses)) where address != own.address {
                 group.addTask { [ask] in (address, await ask(address)) }
             }
-            var found = [own.address: own]
+            // A fenced node may still lead its old group.
+            let isListed: Bool = map.groups[own.gid]?.addresses.contains(own.address) == true
+            var found = isListed || own.obstacle == nil ? [own.address: own] : [:]
             for await (address, status) in group { found[address] = status }
             return found
         }
@@ -124,7 +126,7 @@ final class RedisDirectory: Sendable {
                 var found = await askAll(map, own: own)
                 self.state.withLock { state in
                     state.silent = []
-                    for (address, before) in state.statuses where found[address] == nil {
+                    for (address, before) in state.statuses where found[address] == nil && address != own.address {
                         var before = before
                         before.role = .follower
                         found[address] = before
