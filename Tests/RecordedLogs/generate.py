@@ -125,6 +125,7 @@ def group_log(version):
         log.append((bounds(60_000), 17, 0, 0, 0, 1, "padded", 1, "x", 0, 2, 450))
         log.append((bounds(0), 9))
         log.append((23, 0, 21))
+        log.append((30, bytes(8)))
         write()
         log.extend((20, 17, 0, 2, 1, "watched", 1, since, 1, "watched", 1, "x", 0, 0) for since in (1, 1 << 60))
     return log + [(9,)] * 20

@@ -93,7 +93,7 @@ extension GroupFront {
         let pending = NodeMetrics.Pending(
             operation: transaction.isRead ? .get : .transact, shard: shard, start: submission.start)
         let finish = Finish(metrics: node.metrics, pending: pending, id: id, reply: reply, mayBeCrowded: mayBeCrowded)
-        if let refusal = fence.refusal(of: shard) ?? versionRefusal(of: transaction) {
+        if let refusal = ownershipRefusal(of: shard) ?? versionRefusal(of: transaction) {
             finish(.failure(refusal))
             return true
         }

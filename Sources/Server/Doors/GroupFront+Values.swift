@@ -50,7 +50,7 @@ extension GroupFront {
         var bytes = 0
         for key in keys {
             let shard = Slot.shard(of: key, shardCount: count)
-            guard bytes < Self.valueBytesMax, Self.invalid(key: key) == nil, fence.refusal(of: shard) == nil,
+            guard bytes < Self.valueBytesMax, Self.invalid(key: key) == nil, ownershipRefusal(of: shard) == nil,
                 case .success(let record) = try reader.record(of: key, in: shard)
             else { return }
             if let end = record?.end, try end <= clock(of: shard, reader) { return }

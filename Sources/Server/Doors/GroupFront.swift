@@ -15,6 +15,7 @@ final class GroupFront: KvHandler {
         .unavailable, "this node belongs to another cluster; check the endpoints")
     let node: Node<GroupMachine>
     let fence: NodeFence
+    private let integrity: ReplicaIntegrity
     let source: MoveSource
     let target: MoveTarget
     /// The newest config that this node has heard of: tells clients to ask again.
@@ -31,6 +32,7 @@ final class GroupFront: KvHandler {
     init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
         self.node = node
         fence = node.fence
+        integrity = node.integrity
         self.source = source
         self.target = target
     }
@@ -46,6 +48,13 @@ final class GroupFront: KvHandler {
         if map.shardCount > 0 { shardCount.withLock { $0 = $0 ?? map.shardCount } }
         let own = map.moves.filter { $0.move.to == node.options.gid && $0.move.phase == .collecting }
         collecting.withLock { $0 = Set(own.map(\.shard)) }
+    }
+
+    /// Every read and write passes here: a replaced owner and a quarantined copy serve nothing.
+    func ownershipRefusal(of shard: @autoclosure () -> ShardID?) -> KvError? {
+        if let refusal = fence.refusal(of: shard()) { return refusal }
+        guard let refusal = integrity.refusal(of: shard()) else { return nil }
+        return node.host?.status.role == .leader ? refusal : node.notLeader()
     }
 
     func handle(_ requests: [KvRequest], reply: any ResponseSink) {
@@ -69,7 +78,7 @@ final class GroupFront: KvHandler {
                 refuse(Self.anotherCluster)
                 continue
             }
-            if let refusal = fence.refusal(of: shard(of: request.operation)) {
+            if let refusal = ownershipRefusal(of: shard(of: request.operation)) {
                 refuse(refusal)
                 continue
             }

@@ -35,8 +35,8 @@ final class ReplicaIntegrity: Sendable {
     var counts: NodeStatus.Consistency { state.withLock { $0.counts } }
 
     /// Why a shard must not be served or exported.
-    func refusal(of shard: ShardID) -> KvError? {
-        hasQuarantine.load(ordering: .acquiring) ? marks.refusal(of: .shard(shard)) : nil
+    func refusal(of shard: @autoclosure () -> ShardID?) -> KvError? {
+        hasQuarantine.load(ordering: .acquiring) ? marks.refusal(of: shard().map(CheckScope.shard)) : nil
     }
 
     /// Reads the marks from the disk. Call it after each change.

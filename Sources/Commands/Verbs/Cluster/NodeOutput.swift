@@ -164,7 +164,8 @@ func nodesText(_ nodes: [AskedNode]) -> String {
             "\(output.id)", output.address, output.role, "\(output.term)", "\(output.commitIndex)",
             "\(output.lastApplied)", humanBytes(output.storageBytes), output.engine ?? "",
             "\(output.snapshotsInstalled ?? 0)", output.build ?? "",
-            output.condition ?? (output.finalizationPending == true ? "finalization pending" : ""),
+            output.condition
+                ?? (output.finalizationPending == true ? "finalization pending: some data protections are off" : ""),
         ]
     }
     return tableText(

@@ -24,6 +24,9 @@ struct UpgradeCommand: AsyncParsableCommand {
             let output: UpgradeOutput = UpgradeOutput(try await ClusterSurvey(cluster, StatusClient()))
             if cluster.format == .json { return try writeJSON(output) }
             try StandardOutput.writeLine(output.table + output.summary)
+            for protection in output.inactiveProtections {
+                try StandardOutput.writeLine("off until finalization: \(protection)")
+            }
         }
     }
 

@@ -24,9 +24,17 @@ struct UpgradeOutput: Encodable {
         var condition: String?
     }
 
+    private static let protectionsOfVersion3: [String] = [
+        "consistency checks and repair of shards", "quorum confirmation of migrations, snapshots and backups",
+        "TTL bounds across migrations and past clock errors", "unique key versions after forced commands",
+        "WATCH on absent keys",
+    ]
+
     var state: State
     var activeVersion: ClusterVersion
     var targetVersion: ClusterVersion
+    /// The protections that start at finalization.
+    var inactiveProtections: [String]
     var nodes: [Node]
 
     init(_ survey: ClusterSurvey) {
@@ -40,6 +48,7 @@ struct UpgradeOutput: Encodable {
             }
         activeVersion = upgrade.active
         targetVersion = upgrade.target
+        inactiveProtections = upgrade.active >= .v3 ? [] : Self.protectionsOfVersion3
         nodes = upgrade.nodes.map { node in
             Node(
                 groupId: node.gid, address: node.address, reachable: node.versions != nil, build: node.versions?.build,
