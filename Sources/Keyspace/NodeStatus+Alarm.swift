@@ -17,10 +17,13 @@ extension NodeStatus {
             public static let damagedShard: Kind = Kind(rawValue: "damagedShard")
             /// The replicas of a shard differ, and no majority agrees.
             public static let shardMismatch: Kind = Kind(rawValue: "shardMismatch")
+            /// This node's data came with a snapshot that no second replica has confirmed yet.
+            public static let unverifiedSnapshot: Kind = Kind(rawValue: "unverifiedSnapshot")
 
             /// The kinds that this build raises.
             public static let known: [Kind] = [
                 .unsupportedEntry, .unsupportedPeer, .controllerMismatch, .damagedShard, .shardMismatch,
+                .unverifiedSnapshot,
             ]
         }
 

@@ -55,18 +55,20 @@ import Testing
         #expect(try all.rebuild(partial, lost: [2]).map[1].gid == 2)
     }
 
-    @Test func afterFinalizationOnlyAMajorityIsAdopted() throws {
+    @Test func afterFinalizationARepairNeedsAMajorityAndFollowsTheGroups() throws {
         func verdict(_ third: ControllerCheck.Peer) throws -> ControllerCheck.Verdict {
             ControllerCheck(
                 own: try state(wrong), peers: ["p": .state(try state(right)), "q": third], quorum: 2,
                 isFirstCheck: false, isFinalized: true
-            ).verdict(ShardOwnership())
+            ).verdict(ownership)
         }
         #expect(try verdict(.unreachable).isHold)
-        guard case .adopt(let chosen) = try verdict(.state(state(right))) else {
-            throw KvError(.internal, "nothing was adopted")
+        for third in [right, wrong] {
+            guard case .adopt(let chosen) = try verdict(.state(state(third))) else {
+                throw KvError(.internal, "nothing was adopted")
+            }
+            #expect(chosen.map.shards == right.map.shards)
         }
-        #expect(chosen.map.shards == right.map.shards)
     }
 
     @Test func aLeaderNeedsAQuorumAtItsOwnIndex() throws {

@@ -35,7 +35,7 @@ import Testing
         #expect(tally("ABC").mismatches(trusting: 0).first?.outvoted == [1, 2])
         #expect(tally("ABB").mismatches(trusting: 0).first?.outvoted == [0])
         #expect(tally("bBA").mismatches(trusting: 0).first?.outvoted == [])
-#expect(tally("!AB").mismatches(trusting: 0).first?.outvoted == [])
+        #expect(tally("!AB").mismatches(trusting: 0).first?.outvoted == [])
     }
 
     /// For a migration, a backup and a snapshot: confirmed, sent unverified, or refused (`nil`).
@@ -52,6 +52,7 @@ import Testing
     }
 
     @Test func theReceiverOfASnapshotIsNoWitness() throws {
+        #expect(["Aa-", "AA-", "A--"].map { tally($0, receiver: 2).restsOnUnverifiedCopies } == [true, false, false])
         #expect(try tally("A-", receiver: 1).approve(.snapshot, from: 0))
         #expect(try !tally("A-A", receiver: 2).approve(.snapshot, from: 0))
     }

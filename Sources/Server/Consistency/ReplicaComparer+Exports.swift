@@ -62,6 +62,7 @@ extension ReplicaComparer: ExportVerifier {
                 marks: node.integrity.marks)
             return (offer, digest)
         }
+        offer.needsSetAside = tally.restsOnUnverifiedCopies
         do { offer.isUnverified = try !tally.approve(purpose, from: node.id) } catch {
             node.exports.close(offer.id)
             throw error

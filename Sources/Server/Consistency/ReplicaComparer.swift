@@ -7,6 +7,9 @@ internal import Sharding
 
 /// Collects the digests of a group's replicas and acts on their differences. It works on any member.
 struct ReplicaComparer: Sendable {
+    /// An election must not discard the progress of a long pass.
+    private static let checkpointAttempts: Int = 30
+
     let witness: ReplicaWitness
 
     init(node: Node<GroupMachine>) { witness = ReplicaWitness(node: node) }
@@ -25,17 +28,33 @@ struct ReplicaComparer: Sendable {
         }
     }
 
+    private func checkpoint(attempts: Int) async throws -> LogIndex {
+        for _ in 1..<attempts {
+            if let index = try? await checkpoint() { return index }
+            try await Task.sleep(for: .seconds(1))
+        }
+        return try await checkpoint()
+    }
+
     /// Compares all data of the group.
     ///
     /// - Parameter bytesPerSecond: the average rate at which each replica reads; `nil` for no limit.
     func check(trustsOwnCopy: Bool = false, bytesPerSecond: Int? = nil) async throws -> ConsistencyPass {
         try witness.requireVersion()
-        if trustsOwnCopy { try await witness.removeMarks(node.integrity.marks.names) }
+        if trustsOwnCopy {
+            // A majority's quarantine stands while another copy may exist.
+            try await witness.removeMarks(
+                node.fellows.isEmpty ? node.integrity.marks.names : [ReplicaMarks.unverifiedName])
+        }
         var pass: ConsistencyPass = ConsistencyPass(on: node.id, trustsOwnCopy: trustsOwnCopy)
         while let range = pass.next {
-            let request: DigestRequest = DigestRequest(.range(range), at: try await checkpoint())
+            let index: LogIndex = try await checkpoint(attempts: pass.scopes.isEmpty ? 1 : Self.checkpointAttempts)
+            let request: DigestRequest = DigestRequest(.range(range), at: index)
             var tally: DigestTally = DigestTally(try witness.runningHost().status.membership)
-            let members: [Member] = tally.membership.members.filter { !pass.silent.contains($0.id) }
+            // A background pass has time to ask a silent member again.
+            let members: [Member] = tally.membership.members.filter {
+                bytesPerSecond != nil || !pass.silent.contains($0.id)
+            }
             for (id, digest) in await members.concurrentMap({ ($0.id, await digest(request, of: $0)) }) {
                 tally.digests[id] = digest
             }
@@ -46,6 +65,9 @@ struct ReplicaComparer: Sendable {
             }
         }
         node.integrity.record(pass)
+        if bytesPerSecond != nil, let member = pass.silent.min() {
+            node.log.warning("the consistency check is incomplete: node \(member) is unreachable or behind")
+        }
         if let index = node.integrity.marks.unverifiedAt, pass.verifies(snapshotAt: index) {
             try await witness.removeMarks(
                 [ReplicaMarks.unverifiedName], noted: ReplicaMarks.unverifiedRow(at: index).note)

@@ -126,7 +126,7 @@ final class ReplicaWitness: Sendable {
         try VersionGate.checkFeature("a repair", needs: .v3, active: node.preparedVersion)
         let host: ReplicaHost<GroupMachine> = try runningHost()
         guard mark.index >= state.withLock({ $0.repairedAt[scope] ?? 0 }),
-            node.integrity.marks.quarantined[scope] == nil || mark.trusted != nil
+            node.integrity.marks.quarantined[scope].map({ $0.trusted != mark.trusted }) ?? true
         else { return }
         try await offload { [node] in
             try host.stage(ReplicaMarks.quarantineName(scope), mark.row)

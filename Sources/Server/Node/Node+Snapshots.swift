@@ -63,10 +63,10 @@ extension Node: ReplicaTransport {
         defer { withExtendedLifetime(fetched.room) {} }
         let header = try SnapshotHeader(encoded: fetched.header)
         try await prepare(for: ClusterVersion(of: header))
+        if fetched.needsSetAside { try await offloadLong { try SetAsideFile.writeAllShards(of: self) } }
         if fetched.isUnverified {
             try await offload { [integrity] in try integrity.markUnverified(at: header.applied.position.index) }
             await holdLogsIfUnverified()
-            log.warning("no second replica confirmed this snapshot; it is compared once the other members respond")
         }
         try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")

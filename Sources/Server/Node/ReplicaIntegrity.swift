@@ -92,6 +92,10 @@ final class ReplicaIntegrity: Sendable {
                 "this node's copy of \($0) differs from the other replicas and is not served; "
                     + (state.repairFailure.map { "the repair is waiting: \($0)" } ?? "a repair is under way")
             }
+            alarms[.unverifiedSnapshot] = state.marks.unverifiedAt.map { _ in
+                "no second replica has confirmed this node's snapshot, so migrations and backups may wait; start, "
+                    + "replace or remove any unreachable member"
+            }
             alarms[.shardMismatch] = Self.list(state.disputed).map {
                 "the replicas of \($0) differ or are unreadable, and no majority agrees; nothing is deleted; start any "
                     + "stopped member, or choose a copy with `flotilla group check --gid \(layout.gid) --trust ID`"

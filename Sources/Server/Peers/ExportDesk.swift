@@ -221,4 +221,6 @@ struct ExportOffer: Sendable {
     var source: Source?
     /// Of a Raft snapshot: no second replica has confirmed its content.
     var isUnverified: Bool = false
+    /// Of a Raft snapshot: the receiver must save its old rows first.
+    var needsSetAside: Bool = false
 }

@@ -56,6 +56,7 @@ final class ExportFetch: Sendable {
         /// Whose offer it was.
         var address: String
         var isUnverified: Bool
+        var needsSetAside: Bool
     }
 
     private enum Input: Sendable {
@@ -75,6 +76,7 @@ final class ExportFetch: Sendable {
         /// For what is still to come.
         var promise: DiskRoom.Promise?
         var isUnverified: Bool = false
+        var needsSetAside: Bool = false
     }
 
     private let order: Order
@@ -128,7 +130,8 @@ final class ExportFetch: Sendable {
                     let (room, spared, address) = state.withLock { ($0.promise, $0.plan.spared, $0.plan.address) }
                     return Fetched(
                         header: header, manifests: manifests, room: room, spared: spared, address: address,
-                        isUnverified: state.withLock { $0.isUnverified })
+                        isUnverified: state.withLock { $0.isUnverified },
+                        needsSetAside: state.withLock { $0.needsSetAside })
                 case .failed(let sentence):
                     let (lacked, isBusy) = state.withLock { ($0.plan.roomLacked, $0.plan.wasTurnedAway) }
                     if let lacked { space.noteShortage(of: order.what, taking: lacked) }
@@ -209,6 +212,7 @@ final class ExportFetch: Sendable {
 
     private func open(_ turn: UInt64, at address: String) async throws -> Input {
         let export = try await peer(at: address).openExport(order.wire, options: .flotilla(timeout: Self.openTimeout))
+        if export.needsSetAside { state.withLock { $0.needsSetAside = true } }
         if export.unverified { state.withLock { $0.isUnverified = true } }
         let manifests = try export.manifests.map { try JSONDecoder().decode(FamilyManifest.self, from: $0) }
         return .opened(

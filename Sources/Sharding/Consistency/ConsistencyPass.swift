@@ -14,7 +14,7 @@ package struct ConsistencyPass: Sendable {
 
     package private(set) var scopes: Set<CheckScope> = []
     package private(set) var mismatches: [CheckScope: DigestTally.Mismatch] = [:]
-    /// Members that failed to respond. They are not asked again.
+    /// Members that failed to respond for some range.
     package private(set) var silent: Set<ReplicaID> = []
     /// Scopes in which the other replicas did not confirm this replica's copy.
     package private(set) var unconfirmed: Set<CheckScope> = []

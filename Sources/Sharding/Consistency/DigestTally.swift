@@ -71,6 +71,9 @@ package struct DigestTally: Sendable {
         !scopes.isEmpty && scopes.allSatisfy { if case .majority = verdict($0) { true } else { false } }
     }
 
+    /// Copies of the sender's data agree with it, but no majority does. The receiver may have the last independent copy.
+    package var restsOnUnverifiedCopies: Bool { !isDecided && digests.values.contains(where: \.isUnverified) }
+
     /// - Parameter trusted: the replica whose copy wins where no majority exists.
     package func mismatches(trusting trusted: ReplicaID? = nil) -> [Mismatch] {
         scopes.compactMap { scope in

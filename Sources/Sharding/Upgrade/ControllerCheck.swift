@@ -85,8 +85,11 @@ package struct ControllerCheck: Sendable {
     package func verdict(_ ownership: ShardOwnership) -> Verdict {
         // After finalization all replicas apply the same rules, so only damage makes them differ.
         if isFinalized, replicasDiffer {
+            // A majority may be one damaged replica and its snapshot, so the groups' records count first.
+            let chosen: ControllerReplicaState =
+                candidates.first { ownership.conflicts(with: $0.map).isEmpty } ?? candidates[0]
             return hasMajority
-                ? .adopt(renumbered(candidates[0]))
+                ? .adopt(renumbered(chosen))
                 : .hold(
                     "the controller's replicas differ and no majority agrees; start any stopped controller node, or run "
                         + "`flotilla upgrade rebuild-map`")

@@ -71,7 +71,7 @@ extension World {
             }
         case .quarantine(let scope, let mark):
             try checkQuarantine(of: scope, on: node)
-            if try marks(node).quarantined[scope] == nil || mark.trusted != nil {
+            if try marks(node).quarantined[scope].map({ $0.trusted != mark.trusted }) ?? true {
                 try stage(ReplicaMarks.quarantineName(scope), mark.row, on: node)
             }
             post(.handOver, to: node)

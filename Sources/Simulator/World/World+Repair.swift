@@ -23,7 +23,7 @@ extension World {
             else {
                 return
             }
-            if isTrusted { try world.discardStaged(marks.names, on: node) }
+            if isTrusted { try world.discardStaged([ReplicaMarks.unverifiedName], on: node) }
             let bytes: Int = world.isHealed || world.chance(70) ? .max : 4_096
             try world.advance(
                 ConsistencyPass(on: shell.driver.id, trustsOwnCopy: isTrusted, rangeBytes: bytes), on: node)

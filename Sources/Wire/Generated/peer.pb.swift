@@ -313,6 +313,9 @@ public nonisolated struct Flotilla_V1_Export: Sendable {
   /// Of a Raft snapshot: no second replica has confirmed its content.
   public var unverified: Bool = false
 
+  /// Of a Raft snapshot: the receiver may have the last independent copy, and saves its old rows first.
+  public var needsSetAside: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1323,7 +1326,7 @@ nonisolated extension Flotilla_V1_GroupCopy: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Export"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0\u{2}$unverified\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0\u{2}$unverified\0\u{3}needs_set_aside\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1336,6 +1339,7 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
       case 3: try { try decoder.decodeRepeatedBytesField(value: &self.manifests) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._source) }()
       case 40: try { try decoder.decodeSingularBoolField(value: &self.unverified) }()
+      case 41: try { try decoder.decodeSingularBoolField(value: &self.needsSetAside) }()
       default: break
       }
     }
@@ -1361,6 +1365,9 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     if self.unverified != false {
       try visitor.visitSingularBoolField(value: self.unverified, fieldNumber: 40)
     }
+    if self.needsSetAside != false {
+      try visitor.visitSingularBoolField(value: self.needsSetAside, fieldNumber: 41)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1370,6 +1377,7 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.manifests != rhs.manifests {return false}
     if lhs._source != rhs._source {return false}
     if lhs.unverified != rhs.unverified {return false}
+    if lhs.needsSetAside != rhs.needsSetAside {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

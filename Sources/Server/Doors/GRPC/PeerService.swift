@@ -121,6 +121,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             openRepair: { try await needMoves().source.comparer.repairExport($0, formats: request.formats) })
         var export = Flotilla_V1_Export()
         export.id = offer.id
+        export.needsSetAside = offer.needsSetAside
         export.unverified = offer.isUnverified
         export.header = Data(offer.header)
         export.manifests = try offer.manifests.map { try JSONEncoder().encode($0) }

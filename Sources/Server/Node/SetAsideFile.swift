@@ -1,6 +1,7 @@
 internal import Engines
 internal import FoundationEssentials
 internal import Keyspace
+internal import Logging
 internal import RaftLog
 internal import Sharding
 
@@ -24,7 +25,7 @@ struct SetAsideFile: ~Copyable {
     private var buffer: Data = Data()
 
     /// Returns the file's path. A retry of the same repair keeps the first file.
-    static func write(_ scope: CheckScope, foundAt index: LogIndex, of node: Node<GroupMachine>) throws -> String {
+    static func write(_ scope: CheckScope, foundAt index: LogIndex, of node: Node<some StateMachine>) throws -> String {
         let directory: String = "\(node.options.directory)/set-aside"
         let path: String = "\(directory)/\(scope.shard.map { "shard-\($0)" } ?? scope.name).at-\(index).jsonl"
         if fileExists(path) { return path }
@@ -48,6 +49,18 @@ struct SetAsideFile: ~Copyable {
         try FileManager.default.moveItem(atPath: partial, toPath: path)
         try syncDirectory(directory)
         return path
+    }
+
+    /// Before a snapshot that no independent replica has confirmed.
+    static func writeAllShards(of node: Node<some StateMachine>) throws {
+        let snapshot: any ReadSnapshot = try node.engine.snapshot()
+        defer { snapshot.close() }
+        let header: SnapshotHeader = try SnapshotHeader.read(node.layout, in: snapshot).header
+        for scope in header.families.compactMap(CheckScope.init(name:)) {
+            let path: String = try write(scope, foundAt: header.applied.position.index, of: node)
+            node.log.warning(
+                "no independent replica confirms the snapshot that replaces \(scope); the old rows are in \(path)")
+        }
     }
 
     private init(_ path: String, space: SpaceGuard) throws {
