@@ -105,6 +105,7 @@ import Testing
             var step = call.begin(&desk, now: 0)
             for _ in 0..<10 {
                 switch step {
+                case .confirm: preconditionFailure("these calls need no quorum")
                 case .propose(let command):
                     let reply = try bench.run(command)
                     guard reply == .stepped else { return step }

@@ -403,6 +403,7 @@ final class MoveWorld {
         while true {
             let finding: SourceCall.Finding
             switch step {
+            case .confirm: preconditionFailure("these calls need no quorum")
             case .prepared(let prepared): return .prepared(prepared, by: group.membership[leader.id]?.address)
             case .frozen(let frozen): return .frozen(frozen, by: group.membership[leader.id]?.address)
             case .done: return .done
