@@ -73,7 +73,10 @@ struct KeyReader: Sendable {
         let client = client
         return try await withThrowingTaskGroup(of: (Int, [UInt8], [UInt8]?).self) { group in
             for (number, key) in keys.enumerated() {
-                group.addTask { (number, key, try await client.get(key)) }
+                group.addTask {
+                    let value: [UInt8]? = try await client.get(key)
+                    return (number, key, value)
+                }
             }
             var found: [(Int, [UInt8], [UInt8])] = []
             for try await (number, key, value) in group { if let value { found.append((number, key, value)) } }

@@ -84,7 +84,10 @@ final class Observer: Sendable {
             var nodes: [(Int, NodeObservation)] = []
             func start() {
                 guard let (number, target) = waiting.popFirst() else { return }
-                group.addTask { (number, await self.ask(target)) }
+                group.addTask {
+                    let observation: NodeObservation = await self.ask(target)
+                    return (number, observation)
+                }
             }
             for _ in 0..<atOnce { start() }
             for await node in group {

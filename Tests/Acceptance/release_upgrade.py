@@ -138,7 +138,7 @@ def old_group(old):
         controller.start()
         restart(node, old)
         wait_for("the old group", lambda: node_status(node)["healthy"])
-        for force in ([], ["--force"]):
+        for force in ([], ["--force"]) * 30:
             require_refusal(cluster, ["controller", "join", f"100={node.address}", *force], "upgrade it")
         print("an old group cannot join a finalized cluster")
 

@@ -165,3 +165,14 @@ def upgrade_controller_holds_migrations_until_the_map_is_rebuilt(engine):
         cluster.run("controller", "leave", "101")
         cluster.wait_settled()
         require(cluster.contents() == KEYS, "keys were lost")
+
+
+@check(engines=["sqlite"])
+def join_checks_its_nodes_on_every_attempt(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1) as cluster:
+        cluster.start()
+        address = cluster.group(100)[0].address
+        alias = address.replace("127.0.0.1", "localhost")
+        for _ in range(60):
+            code, _, error = cluster.cli("controller", "join", f"100={address},{alias}")
+            require(code == 1 and "same node" in error, f"exit {code}: {error}")

@@ -55,7 +55,11 @@ struct ReplicaComparer: Sendable {
             let members: [Member] = tally.membership.members.filter {
                 bytesPerSecond != nil || !pass.silent.contains($0.id)
             }
-            for (id, digest) in await members.concurrentMap({ ($0.id, await digest(request, of: $0)) }) {
+            let responses: [(ReplicaID, ReplicaDigest?)] = await members.concurrentMap {
+                let response: ReplicaDigest? = await digest(request, of: $0)
+                return ($0.id, response)
+            }
+            for (id, digest) in responses {
                 tally.digests[id] = digest
             }
             try Task.checkCancellation()

@@ -9,24 +9,17 @@ extension Node {
     private static var forcedChecksMax: Int { 64 }
 
     /// Refuses addresses at which no node of their group answers, and one node under two names.
-    func check(_ joining: [GroupID: [String]]) async throws(KvError) {
+    func check(_ joining: [GroupID: [String]]) async throws {
         let asked = joining.sorted { $0.key < $1.key }.flatMap { gid, addresses in addresses.map { (gid, $0) } }
         // All at once: whoever has them join waits for the answer no longer than for one node.
-        let answers = await withTaskGroup(of: (Int, Result<Identified, KvError>).self) { tasks in
-            for (place, (gid, address)) in asked.enumerated() {
-                tasks.addTask {
-                    do throws(KvError) {
-                        return (place, .success(try await self.memberToBe(of: gid, at: address)))
-                    } catch {
-                        return (place, .failure(error))
-                    }
-                }
-            }
-            return await tasks.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        // Not a task group of (index, result) pairs: in Swift 6.3 release builds, lookups by that index missed results.
+        let requests: [Task<Identified, any Error>] = asked.map { gid, address in
+            Task { try await self.memberToBe(of: gid, at: address) }
         }
+        defer { for request in requests { request.cancel() } }
         var lives: [Incarnation: String] = [:]
-        for (place, (_, address)) in asked.enumerated() {
-            guard let found = try answers[place]?.get() else { continue }
+        for ((_, address), request) in zip(asked, requests) {
+            let found: Identified = try await request.value
             if !found.clusterID.isEmpty, found.clusterID != clusterID {
                 throw KvError(.failedPrecondition, "the node at \(address) belongs to another cluster")
             }
@@ -41,7 +34,11 @@ extension Node {
     func checkBuilds(of joining: [GroupID: [String]]) async throws(KvError) {
         let nodes: ArraySlice<(GroupID, String)> = joining.flatMap { gid, addresses in addresses.map { (gid, $0) } }
             .prefix(Self.forcedChecksMax)
-        for case (let address, let found?) in await nodes.concurrentMap({ ($1, await self.identify($1, of: $0)) }) {
+        let responses: [(String, Identified?)] = await nodes.concurrentMap {
+            let found: Identified? = await self.identify($1, of: $0)
+            return ($1, found)
+        }
+        for case (let address, let found?) in responses {
             try checkBuild(of: found, at: address)
         }
     }

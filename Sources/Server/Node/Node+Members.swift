@@ -127,7 +127,10 @@ extension Node {
         }
         var blockedAt = await withTaskGroup(of: (ReplicaID, LogIndex?).self) { group in
             for member in others {
-                group.addTask { (member.id, await self.identify(self.address(of: member))?.blockedAt) }
+                group.addTask {
+                    let index: LogIndex? = await self.identify(self.address(of: member))?.blockedAt
+                    return (member.id, index)
+                }
             }
             return await group.reduce(into: [ReplicaID: LogIndex]()) { $0[$1.0] = $1.1 }
         }

@@ -119,7 +119,8 @@ final class ControllerMonitor: Sendable {
             let membership = node.host?.status.membership
         else { throw KvError(.unavailable, "the controller has no shard map yet") }
         let peers: [(String, ControllerCheck.Peer)] = await node.fellows.concurrentMap { [node, calls] in
-            ($0.address, await calls.controllerState(of: node.party, at: node.address(of: $0)))
+            let peer: ControllerCheck.Peer = await calls.controllerState(of: node.party, at: node.address(of: $0))
+            return ($0.address, peer)
         }
         return ControllerCheck(
             own: own, peers: Dictionary(peers) { first, _ in first }, quorum: membership.quorum,
@@ -129,7 +130,8 @@ final class ControllerMonitor: Sendable {
     private func ownership(for check: ControllerCheck) async -> ShardOwnership {
         let responses: [(GroupID, [ShardID: ShardRecord]?)] = await check.groupsToQuery.concurrentMap { [node, calls] in
             let party: Party = Party(clusterID: node.clusterID, gid: $0.key, identity: $0.value.identity)
-            return ($0.key, await calls.shardRecords(of: party, at: $0.value.addresses))
+            let records: [ShardID: ShardRecord]? = await calls.shardRecords(of: party, at: $0.value.addresses)
+            return ($0.key, records)
         }
         return ShardOwnership(
             Dictionary(uniqueKeysWithValues: responses).compactMapValues { $0 },
@@ -151,7 +153,8 @@ extension ControllerMonitor: ExportVerifier {
         var members: [Member] = node.fellows.filter { $0.id != receiver }
         for _ in 0..<Self.catchUpAttempts {
             let peers: [(Member, ControllerCheck.Peer)] = await members.concurrentMap { [node, calls] in
-                ($0, await calls.controllerState(of: node.party, at: node.address(of: $0)))
+                let peer: ControllerCheck.Peer = await calls.controllerState(of: node.party, at: node.address(of: $0))
+                return ($0, peer)
             }
             members = []
             for case (let member, .state(let state)) in peers {
