@@ -6,7 +6,7 @@
 #   make demo       a cluster on this machine, with a short tour
 #   make bench      measures one group on each engine (five minutes)
 #   make sim        200 seeds of the simulator
-#   make protos     regenerates Sources/Wire/Generated
+#   make protos     regenerates Sources/Network/Wire/Generated
 #   make format     formats the sources
 #   make clean      removes build output (not data/)
 

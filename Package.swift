@@ -1,17 +1,7 @@
 // swift-tools-version: 6.2
 //
-// The rooms of the house, from the ground up. Arrows point down only; ARCHITECTURE.md draws them all, and
-// scripts/arrows checks that manifest, page and code agree:
-//
-//   C libraries <- Engines <- RaftLog <- RaftHost; Bytes <- RaftLog
-//   Identifiers <- Engines, RaftLog, Keyspace
-//   Bytes, Telemetry <- Keyspace <- Wire <- Client <- Bench
-//   Keyspace <- ClientCore <- Client, Server; Keyspace <- RESP <- Server; Client <- Server
-//   Admission <- HTTPService <- Server
-//   RaftLog, Keyspace <- Sharding; Sharding, RaftHost, Wire <- Server
-//   Sharding <- DashboardModel; DashboardModel, Client <- Dashboard
-//   Sharding <- Inspect <- InspectCommands, RestoreCommands
-//   Server, Client, Dashboard, Bench, InspectCommands, RestoreCommands <- Verbs <- flotilla
+// ARCHITECTURE.md describes the modules, and scripts/arrows checks it against this manifest. Modules that are not
+// public API have the prefix Flotilla, because module names must be unique across a dependent package's graph.
 //
 // FLOTILLA_CORE=1 leaves out everything that needs gRPC: the engines, Raft, sharding and the
 // simulator then build and test in about a minute.
@@ -69,166 +59,213 @@ let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhist
 
 var targets: [Target] = [
     // The C libraries under the engines, and two checksums.
-    .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
-    .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
-    .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-    .target(name: "CChecksum"),
+    .systemLibrary(
+        name: "FlotillaCRocksDB", path: "Sources/Engines/RocksDB/CRocksDB", pkgConfig: "rocksdb",
+        providers: [.apt(["librocksdb-dev"])]),
+    .systemLibrary(
+        name: "FlotillaCLMDB", path: "Sources/Engines/LMDB/CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]
+    ),
+    .systemLibrary(
+        name: "FlotillaCSQLite", path: "Sources/Engines/SQLite/CSQLite", pkgConfig: "sqlite3",
+        providers: [.apt(["libsqlite3-dev"])]),
+    .target(name: "FlotillaCChecksum", path: "Sources/Engines/CChecksum"),
     // What RocksDB keeps its newest rows in.
     .target(
-        name: "CMemtable", dependencies: ["CChecksum"],
+        name: "FlotillaCMemtable", dependencies: ["FlotillaCChecksum"], path: "Sources/Engines/RocksDB/CMemtable",
         linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
     // What the programs have before their first line: memory from jemalloc, and a stack if they crash.
     .target(
-        name: "CProcess", cSettings: [.define("FLOTILLA_COMMIT", to: "\"\(commit)\"")],
+        name: "FlotillaCProcess", path: "Sources/CLI/CProcess",
+        cSettings: [.define("FLOTILLA_COMMIT", to: "\"\(commit)\"")],
         linkerSettings: [.linkedLibrary("jemalloc", .when(platforms: [.linux]))]),
 
     // Bytes as numbers and text, and as keys that sort.
-    .target(name: "Bytes", swiftSettings: settings),
+    .target(name: "Bytes", path: "Sources/Support/Bytes", swiftSettings: settings),
 
     // What both the storage and the clients call a group.
-    .target(name: "Identifiers", swiftSettings: settings),
+    .target(name: "Identifiers", path: "Sources/Support/Identifiers", swiftSettings: settings),
 
     // What clients and servers say to each other, as plain values: groups, shards, the shard map, requests, answers.
-    .target(name: "Keyspace", dependencies: ["Bytes", "Identifiers", "Telemetry"], swiftSettings: settings),
+    .target(name: "Keyspace", dependencies: ["Bytes", "Identifiers", "FlotillaTelemetry"], swiftSettings: settings),
     .testTarget(name: "KeyspaceTests", dependencies: ["Bytes", "Keyspace"], swiftSettings: tests),
 
     // What a client decides: whom to ask, how often, when to wait, and what can be said at the end. Pure.
-    .target(name: "ClientCore", dependencies: ["Bytes", "Keyspace"], swiftSettings: settings),
-    .testTarget(name: "ClientCoreTests", dependencies: ["ClientCore", "Keyspace"], swiftSettings: tests),
+    .target(
+        name: "FlotillaClientCore", dependencies: ["Bytes", "Keyspace"], path: "Sources/Client/Core",
+        swiftSettings: settings),
+    .testTarget(name: "ClientCoreTests", dependencies: ["FlotillaClientCore", "Keyspace"], swiftSettings: tests),
 
     // Durations and counts, and how Prometheus reads them.
-    .target(name: "Telemetry", swiftSettings: settings),
-    .testTarget(name: "TelemetryTests", dependencies: ["Telemetry"], swiftSettings: tests),
+    .target(name: "FlotillaTelemetry", path: "Sources/Support/Telemetry", swiftSettings: settings),
+    .testTarget(name: "TelemetryTests", dependencies: ["FlotillaTelemetry"], swiftSettings: tests),
 
     // One protocol, four engines.
     .target(
         name: "Engines",
         dependencies: [
-            "Bytes", "CChecksum", "Identifiers",
-            .target(name: "CMemtable", condition: .when(traits: ["RocksDB"])),
-            .target(name: "CRocksDB", condition: .when(traits: ["RocksDB"])),
-            .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
-            .target(name: "CSQLite", condition: .when(traits: ["SQLite"])),
+            "Bytes", "FlotillaCChecksum", "Identifiers",
+            .target(name: "FlotillaCMemtable", condition: .when(traits: ["RocksDB"])),
+            .target(name: "FlotillaCRocksDB", condition: .when(traits: ["RocksDB"])),
+            .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
+            .target(name: "FlotillaCSQLite", condition: .when(traits: ["SQLite"])),
         ],
+        exclude: ["CChecksum", "Conformance", "LMDB/CLMDB", "RocksDB/CMemtable", "RocksDB/CRocksDB", "SQLite/CSQLite"],
         swiftSettings: settings),
-    .target(name: "EngineConformance", dependencies: ["Engines"], swiftSettings: settings),
+    .target(
+        name: "EngineConformance", dependencies: ["Engines"], path: "Sources/Engines/Conformance",
+        swiftSettings: settings),
     .testTarget(
         name: "EnginesTests",
         dependencies: [
-            "Engines", "EngineConformance", "EngineFaults", "engine-crash-writer",
-            .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
+            "Engines", "EngineConformance", "FlotillaEngineFaults", "engine-crash-writer",
+            .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
         ],
         swiftSettings: tests),
 
     // `flotilla bench engines`: the engines beside each other, and beside their C libraries.
     .target(
-        name: "EngineBench",
+        name: "FlotillaEngineBench",
         dependencies: [
-            "CommandSupport", "Engines", "Bytes", argumentParser, histogram,
-            .target(name: "CRocksDB", condition: .when(traits: ["RocksDB"])),
-            .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
-            .target(name: "CSQLite", condition: .when(traits: ["SQLite"])),
-        ],
+            "FlotillaCommandSupport", "Engines", "Bytes", argumentParser, histogram,
+            .target(name: "FlotillaCRocksDB", condition: .when(traits: ["RocksDB"])),
+            .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
+            .target(name: "FlotillaCSQLite", condition: .when(traits: ["SQLite"])),
+        ], path: "Sources/Bench/Engines",
         swiftSettings: settings),
     .testTarget(
-        name: "EngineBenchTests", dependencies: ["EngineBench", "Engines", argumentParser], swiftSettings: tests),
+        name: "EngineBenchTests", dependencies: ["FlotillaEngineBench", "Engines", argumentParser], swiftSettings: tests
+    ),
 
     // What crashes, power cuts, full disks and damage leave: child programs, a recorder of writes that is
     // preloaded into them, and the long runs of scripts/durability.
-    .target(name: "EngineFaults", dependencies: ["Engines"], path: "Tests/EngineFaults", swiftSettings: settings),
+    .target(
+        name: "FlotillaEngineFaults", dependencies: ["Engines"], path: "Tests/EngineFaults", swiftSettings: settings),
     .executableTarget(
-        name: "engine-crash-writer", dependencies: ["Engines", "EngineFaults"], path: "Tests/EngineCrashWriter",
+        name: "engine-crash-writer", dependencies: ["Engines", "FlotillaEngineFaults"], path: "Tests/EngineCrashWriter",
         swiftSettings: settings),
     .executableTarget(
-        name: "engine-durability", dependencies: ["Engines", "EngineFaults"], path: "Tests/EngineDurability",
+        name: "engine-durability", dependencies: ["Engines", "FlotillaEngineFaults"], path: "Tests/EngineDurability",
         swiftSettings: settings),
     .target(name: "WriteRecorder", path: "Tests/WriteRecorder", publicHeadersPath: "include"),
 
     // Raft: the pure core and replica driver, and the shell that runs them.
-    .target(name: "RaftLog", dependencies: ["Bytes", "Engines", "Identifiers", deque], swiftSettings: settings),
-    .target(name: "RaftHost", dependencies: ["Bytes", "RaftLog", "Engines"], swiftSettings: settings),
+    .target(
+        name: "RaftLog", dependencies: ["Bytes", "Engines", "Identifiers", deque], exclude: ["Host"],
+        swiftSettings: settings),
+    .target(
+        name: "RaftHost", dependencies: ["Bytes", "RaftLog", "Engines"], path: "Sources/RaftLog/Host",
+        swiftSettings: settings),
     .testTarget(
-        name: "RaftLogTests", dependencies: ["Bytes", "RaftLog", "RaftHost", "Engines", "Simulator"],
+        name: "RaftLogTests", dependencies: ["Bytes", "RaftLog", "RaftHost", "Engines", "FlotillaSimulator"],
         exclude: ["Transcripts"], swiftSettings: tests),
 
     // What Redis' clients say and hear. Pure.
-    .target(name: "RESP", dependencies: ["Bytes", "Keyspace"], swiftSettings: settings),
+    .target(
+        name: "FlotillaRESP", dependencies: ["Bytes", "Keyspace"], path: "Sources/Network/RESP", swiftSettings: settings
+    ),
     // What scripts/fuzz has libFuzzer call.
-    .target(name: "RedisFuzz", dependencies: ["Keyspace", "RESP"], path: "Tests/Fuzz", swiftSettings: settings),
-    .testTarget(name: "RESPTests", dependencies: ["Keyspace", "RESP", "RedisFuzz"], swiftSettings: tests),
+    .target(
+        name: "FlotillaRedisFuzz", dependencies: ["Keyspace", "FlotillaRESP"], path: "Tests/Fuzz",
+        swiftSettings: settings),
+    .testTarget(
+        name: "RESPTests", dependencies: ["Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"], swiftSettings: tests),
 
     // The shard map, the group machine, sessions and migration, all pure.
     .target(
-        name: "Sharding", dependencies: ["Bytes", "Keyspace", "RaftLog", "Engines", "Telemetry"],
+        name: "FlotillaSharding", dependencies: ["Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry"],
+        path: "Sources/Sharding",
         swiftSettings: settings),
     .testTarget(
-        name: "ShardingTests", dependencies: ["Keyspace", "Bytes", "Sharding", "RaftLog", "Engines", "Telemetry"],
+        name: "ShardingTests",
+        dependencies: ["Keyspace", "Bytes", "FlotillaSharding", "RaftLog", "Engines", "FlotillaTelemetry"],
         swiftSettings: tests),
 
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
-        name: "DashboardModel", dependencies: ["Bytes", "Keyspace", "Sharding", "Telemetry"], swiftSettings: settings),
+        name: "FlotillaDashboardModel", dependencies: ["Bytes", "Keyspace", "FlotillaSharding", "FlotillaTelemetry"],
+        path: "Sources/Dashboard/Model", swiftSettings: settings),
     .testTarget(
-        name: "DashboardModelTests", dependencies: ["Keyspace", "DashboardModel", "Sharding", "Telemetry"],
+        name: "DashboardModelTests",
+        dependencies: ["Keyspace", "FlotillaDashboardModel", "FlotillaSharding", "FlotillaTelemetry"],
         swiftSettings: tests),
 
     // A seeded group of replica drivers under virtual time, and a whole cluster.
     .target(
-        name: "Simulator", dependencies: ["Bytes", "ClientCore", "Engines", "Keyspace", "RaftLog", "Sharding"],
+        name: "FlotillaSimulator",
+        dependencies: ["Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
+        path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
     .executableTarget(
-        name: "flotilla-sim", dependencies: ["CProcess", "Simulator", "CommandSupport", "Engines", argumentParser],
+        name: "flotilla-sim",
+        dependencies: ["FlotillaCProcess", "FlotillaSimulator", "FlotillaCommandSupport", "Engines", argumentParser],
+        path: "Sources/Simulator/flotilla-sim",
         swiftSettings: settings),
-    .testTarget(name: "SimulatorTests", dependencies: ["Keyspace", "RaftLog", "Simulator"], swiftSettings: tests),
+    .testTarget(
+        name: "SimulatorTests", dependencies: ["Keyspace", "RaftLog", "FlotillaSimulator"], swiftSettings: tests),
 
     // Offline tools: stopped directories, snapshots, backups.
     .target(
-        name: "Inspect", dependencies: ["Bytes", "Engines", "Keyspace", "RaftLog", "Sharding"], swiftSettings: settings),
+        name: "FlotillaInspect", dependencies: ["Bytes", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
+        path: "Sources/Inspect", swiftSettings: settings),
     // What all commands share: exit codes, notes, forms of output.
     .target(
-        name: "CommandSupport", dependencies: ["Bytes", "Engines", "Keyspace", argumentParser],
-        path: "Sources/Commands/Support", swiftSettings: settings),
+        name: "FlotillaCommandSupport", dependencies: ["Bytes", "Engines", "Keyspace", argumentParser],
+        path: "Sources/CLI/Support", swiftSettings: settings),
     // `flotilla snapshot`: the commands on them, each of which reads in a child process.
     .target(
-        name: "InspectCommands",
-        dependencies: ["Sharding", "CommandSupport", "Inspect", "Keyspace", "Engines", argumentParser],
-        path: "Sources/Commands/Inspect", swiftSettings: settings),
+        name: "FlotillaInspectCommands",
+        dependencies: [
+            "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
+        ],
+        path: "Sources/CLI/Inspect", swiftSettings: settings),
     // Small nodes on every engine, for tests and drills.
     .target(
-        name: "InspectFixtures",
-        dependencies: ["Inspect", "EngineFaults", "Engines", "Keyspace", "RaftLog", "Sharding"],
+        name: "FlotillaInspectFixtures",
+        dependencies: [
+            "FlotillaInspect", "FlotillaEngineFaults", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
+        ],
         path: "Tests/InspectFixtures", swiftSettings: settings),
     .executableTarget(
         name: "snapshot-tool",
-        dependencies: ["CommandSupport", "Keyspace", "InspectCommands", "InspectFixtures", "Engines", argumentParser],
+        dependencies: [
+            "FlotillaCommandSupport", "Keyspace", "FlotillaInspectCommands", "FlotillaInspectFixtures", "Engines",
+            argumentParser,
+        ],
         path: "Tests/SnapshotTool",
         swiftSettings: settings),
     .executableTarget(
-        name: "inspect-drills", dependencies: ["InspectFixtures", "EngineFaults"], path: "Tests/InspectDrills",
+        name: "inspect-drills", dependencies: ["FlotillaInspectFixtures", "FlotillaEngineFaults"],
+        path: "Tests/InspectDrills",
         swiftSettings: settings),
     .testTarget(
         name: "InspectTests",
         dependencies: [
-            "Keyspace", "Bytes", "Inspect", "InspectFixtures", "snapshot-tool", "EngineFaults", "Engines",
-            "RaftLog", "Sharding",
+            "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "snapshot-tool", "FlotillaEngineFaults",
+            "Engines",
+            "RaftLog", "FlotillaSharding",
         ],
         exclude: ["Golden"], swiftSettings: tests),
 
     // `flotilla snapshot restore` and `flotilla group recover`.
     .target(
-        name: "RestoreCommands",
-        dependencies: ["Sharding", "CommandSupport", "Inspect", "Keyspace", "RaftLog", "Engines", argumentParser],
-        path: "Sources/Commands/Restore", swiftSettings: settings),
+        name: "FlotillaRestoreCommands",
+        dependencies: [
+            "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "RaftLog", "Engines",
+            argumentParser,
+        ],
+        path: "Sources/CLI/Restore", swiftSettings: settings),
     .testTarget(
         name: "DirectoryTests",
         dependencies: [
-            "RestoreCommands", "Inspect", "Engines", "RaftLog", "RaftHost", "Sharding", "Keyspace", argumentParser,
+            "FlotillaRestoreCommands", "FlotillaInspect", "Engines", "RaftLog", "RaftHost", "FlotillaSharding",
+            "Keyspace", argumentParser,
         ],
         swiftSettings: tests),
 
     // What a put costs a replica, for scripts/accept, which counts, and for profilers.
     .executableTarget(
-        name: "write-cost", dependencies: ["EngineBench", "Engines", "Keyspace", "RaftLog", "Sharding"],
+        name: "write-cost",
+        dependencies: ["FlotillaEngineBench", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
         path: "Benchmarks/WriteCost", swiftSettings: settings),
 
     // How to embed Raft: knows nothing of keys or shards.
@@ -249,6 +286,10 @@ if !coreOnly {
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
+        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
     ]
     let grpcCore: Target.Dependency = .product(name: "GRPCCore", package: "grpc-swift-2")
     let grpcProtobuf: Target.Dependency = .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")
@@ -260,91 +301,99 @@ if !coreOnly {
         .target(
             name: "Wire",
             dependencies: [
-                "Bytes", "Keyspace", "Telemetry", grpcCore, grpcProtobuf, protobuf,
+                "Bytes", "Keyspace", "FlotillaTelemetry", grpcCore, grpcProtobuf, protobuf,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP2", package: "swift-nio-http2"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
-            ],
+            ], path: "Sources/Network/Wire",
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
-            name: "Client", dependencies: ["Bytes", "ClientCore", "Keyspace", "Wire", grpcCore],
+            name: "Client", dependencies: ["Bytes", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
+            exclude: ["Core"],
             swiftSettings: settings),
         .testTarget(
             name: "ClientTests", dependencies: ["Bytes", "Client", "Wire", "Keyspace", protobuf],
             swiftSettings: tests),
         // Who is let in, and how much is held for whom.
         .target(
-            name: "Admission",
+            name: "FlotillaAdmission",
             dependencies: [
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
-            ],
+            ], path: "Sources/Network/Admission",
             swiftSettings: settings),
         // HTTP for people, browsers and Prometheus.
         .target(
-            name: "HTTPService",
+            name: "FlotillaHTTPService",
             dependencies: [
-                "Admission", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
+                "FlotillaAdmission", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
-            ],
+            ], path: "Sources/Network/HTTP",
             swiftSettings: settings),
         .target(
-            name: "Server",
+            name: "FlotillaServer",
             dependencies: [
-                "Admission", "Bytes", "Client", "ClientCore", "Keyspace", "Wire", "Sharding", "RaftHost", "RaftLog",
+                "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
+                "RaftHost", "RaftLog",
                 "Engines",
-                "HTTPService", "RESP", "Telemetry", grpcCore, logging, deque,
+                "FlotillaHTTPService", "FlotillaRESP", "FlotillaTelemetry", grpcCore, logging, deque,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
-            ],
+            ], path: "Sources/Server",
             swiftSettings: settings),
         .testTarget(
             name: "ServerTests",
             dependencies: [
-                grpcCore, "Admission", "Keyspace", "Bytes", "Server", "HTTPService", "RaftLog", "Telemetry", "Wire",
-                "Sharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
+                grpcCore, "FlotillaAdmission", "Keyspace", "Bytes", "FlotillaServer", "FlotillaHTTPService", "RaftLog",
+                "FlotillaTelemetry", "Wire",
+                "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
                 .product(name: "NIOEmbedded", package: "swift-nio"), .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
             ],
             swiftSettings: tests),
         // The pages, as bytes of the program.
-        .target(name: "CDashboardPages", exclude: ["pages"]),
+        .target(name: "FlotillaCDashboardPages", path: "Sources/Dashboard/CPages", exclude: ["pages"]),
         // The dashboard: a client that watches, and serves what it sees to browsers.
         .target(
-            name: "Dashboard",
+            name: "FlotillaDashboard",
             dependencies: [
-                "Admission", "Bytes", "CDashboardPages", "Client", "DashboardModel", "HTTPService", "Keyspace",
-                "Sharding",
+                "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
+                "FlotillaHTTPService", "Keyspace",
+                "FlotillaSharding",
                 logging,
-            ],
+            ], path: "Sources/Dashboard/Server",
             swiftSettings: settings),
         .testTarget(
-            name: "DashboardTests", dependencies: ["Dashboard", "HTTPService"],
+            name: "DashboardTests", dependencies: ["FlotillaDashboard", "FlotillaHTTPService"],
             swiftSettings: tests),
         .target(
-            name: "Bench", dependencies: ["Client", "Keyspace", histogram], swiftSettings: settings),
+            name: "FlotillaBench", dependencies: ["Client", "Keyspace", histogram], path: "Sources/Bench/Cluster",
+            swiftSettings: settings),
         .target(
-            name: "Verbs",
+            name: "FlotillaCommands",
             dependencies: [
-                "HTTPService", "Bytes", "Bench", "Client", "CommandSupport", "Dashboard", "EngineBench", "Inspect",
-                "InspectCommands",
-                "RestoreCommands",
-                "Server", "Sharding", "RaftLog", "Engines", "Keyspace", argumentParser, logging,
+                "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
+                "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect",
+                "FlotillaInspectCommands",
+                "FlotillaRestoreCommands",
+                "FlotillaServer", "FlotillaSharding", "RaftLog", "Engines", "Keyspace", argumentParser, logging,
             ],
-            path: "Sources/Commands/Verbs", swiftSettings: settings),
+            path: "Sources/CLI/Commands", swiftSettings: settings),
         .executableTarget(
-            name: "flotilla", dependencies: ["CProcess", "Verbs"], swiftSettings: settings,
+            name: "flotilla", dependencies: ["FlotillaCProcess", "FlotillaCommands"], path: "Sources/CLI/flotilla",
+            swiftSettings: settings,
             linkerSettings: [.unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release))]),
         // The same, and counts what it asks of Swift's runtime, for scripts/accept.
-        .target(name: "CRuntimeCounts", path: "Benchmarks/CRuntimeCounts"),
+        .target(name: "FlotillaCRuntimeCounts", path: "Benchmarks/CRuntimeCounts"),
         .executableTarget(
-            name: "flotilla-counted", dependencies: ["CProcess", "CRuntimeCounts", "Verbs"],
+            name: "flotilla-counted", dependencies: ["FlotillaCProcess", "FlotillaCRuntimeCounts", "FlotillaCommands"],
             path: "Benchmarks/CountedNode", swiftSettings: settings,
             linkerSettings: [
                 .unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release)), .unsafeFlags(counted),
             ]),
         .testTarget(
-            name: "CommandTests", dependencies: ["Bench", "CommandSupport", "Keyspace", "Verbs", argumentParser],
+            name: "CommandTests",
+            dependencies: ["FlotillaBench", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands", argumentParser],
             swiftSettings: tests),
     ]
 }

@@ -1,7 +1,7 @@
-import CProcess
-import CRuntimeCounts
+import FlotillaCProcess
+import FlotillaCRuntimeCounts
+import FlotillaCommands
 import Glibc
-import Verbs
 
 /// The program `flotilla`, which counts what it asks of Swift's runtime, and from where.
 @main

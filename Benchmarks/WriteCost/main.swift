@@ -1,9 +1,9 @@
-import EngineBench
 import Engines
+import FlotillaEngineBench
+import FlotillaSharding
 import Foundation
 import Keyspace
 import RaftLog
-import Sharding
 
 /// What a put costs the replica that leads, without network, other replicas and threads: the driver, the log, the machine
 /// and the engine, one after the other in one thread.

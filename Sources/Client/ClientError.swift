@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 
 /// Why an operation has no result.
 public struct ClientError: Error, Sendable, Equatable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // Source compatibility with release cada8d8. Tests/Compatibility has programs that use these declarations.
 
-internal import ClientCore
+internal import FlotillaClientCore
 public import FoundationEssentials
 public import Keyspace
 public import Wire
@@ -177,7 +177,7 @@ extension ShardStatus {
 /// Maps keys to shards, groups and nodes.
 @available(*, deprecated, message: "FlotillaClient routes requests itself. Use ShardMap to look up a shard.")
 public struct RoutingTable: Sendable {
-    private var table: ClientCore.RoutingTable = ClientCore.RoutingTable()
+    private var table: FlotillaClientCore.RoutingTable = FlotillaClientCore.RoutingTable()
 
     public init() {}
 

@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import FoundationEssentials
 internal import GRPCCore
 public import Keyspace

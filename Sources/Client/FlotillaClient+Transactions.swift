@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 public import Keyspace
 
 /// Several steps at once, and keys that end.

@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import Keyspace
 internal import Synchronization
 internal import Wire

@@ -1,5 +1,5 @@
 internal import Bytes
-internal import ClientCore
+internal import FlotillaClientCore
 internal import Keyspace
 internal import Synchronization
 internal import Wire

@@ -1,4 +1,4 @@
-internal import CChecksum
+internal import FlotillaCChecksum
 
 /// An order-independent fingerprint of a set of records: their count, and the sum modulo 2^128 of a
 /// 128-bit hash of each (key, value).

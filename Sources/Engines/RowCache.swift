@@ -1,4 +1,4 @@
-internal import CChecksum
+internal import FlotillaCChecksum
 
 /// Rows that were read lately, for readers of any age: each gets exactly what its own snapshot would show, or nothing
 /// (decision 0042). Pure.

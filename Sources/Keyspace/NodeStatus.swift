@@ -1,4 +1,4 @@
-public import Telemetry
+public import FlotillaTelemetry
 
 /// What a node says of itself. Counters count since its process began, unless they say otherwise.
 public struct NodeStatus: Sendable, Equatable {

@@ -1,11 +1,11 @@
-internal import Admission
 internal import Engines
-internal import HTTPService
+internal import FlotillaAdmission
+internal import FlotillaHTTPService
+internal import FlotillaSharding
 internal import Keyspace
 public import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// One node of the controller.
 public final class ControllerNode: Sendable {

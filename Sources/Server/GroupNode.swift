@@ -1,12 +1,12 @@
-internal import Admission
 internal import Bytes
 internal import Engines
-internal import HTTPService
+internal import FlotillaAdmission
+internal import FlotillaHTTPService
+internal import FlotillaSharding
 internal import Keyspace
 public import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// One node of a shard group: keys for clients, shards for other groups.

@@ -21,7 +21,8 @@ from harness import ROOT, Cluster, Skipped, built, require
 
 KINDS = {1: "allocation", 2: "lookup"}
 ROW = struct.Struct("=3Q13Q")
-OURS = set(os.listdir(os.path.join(ROOT, "Sources")))
+with open(os.path.join(ROOT, "Package.swift")) as manifest:
+    OURS = set(re.findall(r'\.target\(\s*name: "(\w+)"', manifest.read()))
 
 
 def module(symbol):

@@ -31,7 +31,7 @@ def compile_sample(sample: Path, directory: str) -> Path:
     ]
     objects = [
         path for path in shlex.split((build / "flotilla.product/Objects.LinkFileList").read_text())
-        if Path(path).parent.name not in ("flotilla.build", "CProcess.build")]
+        if Path(path).parent.name not in ("flotilla.build", "FlotillaCProcess.build")]
     objects += map(str, build.glob("EngineConformance.build/*.swift.o"))
     program = Path(directory, sample.name)
     run("swiftc", "-swift-version", "6", "-parse-as-library", "-whole-module-optimization", "-suppress-warnings",

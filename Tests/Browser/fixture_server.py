@@ -15,7 +15,7 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
-PAGES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "Sources", "CDashboardPages", "pages")
+PAGES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "Sources", "Dashboard", "CPages", "pages")
 TYPES = {".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 POLICY = ("default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
           "base-uri 'none'; form-action 'none'; frame-ancestors 'none'")

@@ -1,4 +1,4 @@
-import ClientCore
+import FlotillaClientCore
 import Keyspace
 import Testing
 

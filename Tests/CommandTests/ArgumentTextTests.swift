@@ -1,5 +1,5 @@
 import ArgumentParser
-import CommandSupport
+import FlotillaCommandSupport
 import Testing
 
 /// Bytes of arguments, on their way through a parser that wants strings.

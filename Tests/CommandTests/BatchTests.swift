@@ -1,6 +1,6 @@
+import FlotillaCommands
 import Keyspace
 import Testing
-import Verbs
 
 /// Lines of `kv batch`, and how they wait for each other.
 @Suite struct BatchTests {

@@ -1,6 +1,6 @@
+import FlotillaCommands
 import Keyspace
 import Testing
-import Verbs
 
 /// The one rule for everything that listens.
 @Suite struct DoorTests {

@@ -1,4 +1,4 @@
-import Bench
+import FlotillaBench
 import Foundation
 import Testing
 

@@ -1,6 +1,6 @@
 import ArgumentParser
+import FlotillaCommands
 import Testing
-import Verbs
 
 /// The programs of eRaft's Quick Start, with Go's rules for flags.
 @Suite struct SeedProgramTests {

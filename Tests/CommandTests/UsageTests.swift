@@ -1,6 +1,6 @@
 import ArgumentParser
+import FlotillaCommands
 import Testing
-import Verbs
 
 /// What options take. Each of these once ended with a crash, asked the wrong cluster, or was dropped without a word.
 @Suite struct UsageTests {

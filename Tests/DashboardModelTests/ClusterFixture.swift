@@ -1,7 +1,7 @@
-import DashboardModel
+import FlotillaDashboardModel
+import FlotillaTelemetry
 import Foundation
 import Keyspace
-import Telemetry
 import Testing
 
 /// A cluster that answers as it is told to: a controller of three nodes, and groups 100 and 101 of three.

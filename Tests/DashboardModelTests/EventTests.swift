@@ -1,4 +1,4 @@
-import DashboardModel
+import FlotillaDashboardModel
 import Keyspace
 import Testing
 

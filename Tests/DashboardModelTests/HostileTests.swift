@@ -1,7 +1,7 @@
-import DashboardModel
+import FlotillaDashboardModel
+import FlotillaTelemetry
 import Foundation
 import Keyspace
-import Telemetry
 import Testing
 
 /// Whatever a controller or a node says: the dashboard goes on, and what it answers is JSON.

@@ -1,6 +1,6 @@
-import DashboardModel
+import FlotillaDashboardModel
+import FlotillaSharding
 import Keyspace
-import Sharding
 import Testing
 
 @Suite struct PlanTests {

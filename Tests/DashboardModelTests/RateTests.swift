@@ -1,6 +1,6 @@
-import DashboardModel
+import FlotillaDashboardModel
+import FlotillaTelemetry
 import Keyspace
-import Telemetry
 import Testing
 
 /// What happens in a second is what was counted between two reports of one life of a node.

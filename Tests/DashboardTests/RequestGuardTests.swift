@@ -1,5 +1,5 @@
-import Dashboard
-import HTTPService
+import FlotillaDashboard
+import FlotillaHTTPService
 import Testing
 
 /// Pages of other sites must neither read nor act through a browser that can reach the dashboard.

@@ -1,5 +1,5 @@
 import Engines
-import Inspect
+import FlotillaInspect
 import Keyspace
 import RaftLog
 import Testing

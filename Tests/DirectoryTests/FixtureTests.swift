@@ -1,9 +1,9 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Every format version that this program reads, as it was once written, is read for ever.

@@ -1,9 +1,9 @@
 import ArgumentParser
 import Engines
+import FlotillaInspect
+import FlotillaRestoreCommands
 import Foundation
-import Inspect
 import Keyspace
-import RestoreCommands
 import Synchronization
 import Testing
 

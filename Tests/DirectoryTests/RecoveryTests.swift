@@ -1,10 +1,10 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftHost
 import RaftLog
-import Sharding
 import Testing
 
 /// `group recover` on real directories: what it says, what it does, and what it refuses.

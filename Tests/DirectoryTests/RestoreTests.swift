@@ -1,10 +1,10 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftHost
 import RaftLog
-import Sharding
 import Testing
 
 /// A backup becomes a new cluster, on any engines, with any number of nodes.

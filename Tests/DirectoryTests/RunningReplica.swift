@@ -1,8 +1,8 @@
 import Engines
+import FlotillaSharding
 import Foundation
 import RaftHost
 import RaftLog
-import Sharding
 import Synchronization
 
 /// A replica on a directory, started as a server starts it, with its peers in the same process.

@@ -1,5 +1,5 @@
-import EngineBench
 import Engines
+import FlotillaEngineBench
 import Foundation
 import Testing
 

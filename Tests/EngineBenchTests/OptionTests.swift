@@ -1,6 +1,6 @@
 import ArgumentParser
-import EngineBench
 import Engines
+import FlotillaEngineBench
 import Testing
 
 @Suite struct OptionTests {

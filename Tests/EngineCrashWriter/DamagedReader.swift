@@ -1,5 +1,5 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Foundation
 
 /// Opens what may be damaged, reads all of it, writes, and reads again, within limits on memory and processor time.

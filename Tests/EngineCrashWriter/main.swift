@@ -10,8 +10,8 @@
 //
 // Writers say on standard output what is durable from then on (`Promises`). The others answer with one line.
 
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Foundation
 
 func say(_ line: String) { FileHandle.standardOutput.write(Data("\(line)\n".utf8)) }

@@ -3,8 +3,8 @@
 // The long runs behind scripts/durability: N kills, about 4 N power cuts and 4 N damaged copies for each engine; then
 // N / 2 cycles of filling and dropping a shard of 64 MiB.
 
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Foundation
 
 var rounds = 200

@@ -1,5 +1,5 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Testing
 
 /// Files cut short and bits flipped: what was never written is never returned.

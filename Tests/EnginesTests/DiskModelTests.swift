@@ -1,4 +1,4 @@
-import EngineFaults
+import FlotillaEngineFaults
 import Foundation
 import Testing
 

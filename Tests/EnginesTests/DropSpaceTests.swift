@@ -1,5 +1,5 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Testing
 
 /// The space of dropped families is used again. The whole, 100 cycles of 64 MiB, is in scripts/durability.

@@ -1,5 +1,5 @@
 #if LMDB
-    import CLMDB
+    import FlotillaCLMDB
     import Foundation
     import Testing
 

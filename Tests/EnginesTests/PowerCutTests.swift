@@ -1,5 +1,5 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Testing
 
 /// A power cut anywhere, with any part of what nobody synced on the disk: the directory opens, every synced batch is

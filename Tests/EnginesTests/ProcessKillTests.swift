@@ -1,5 +1,5 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
 import Foundation
 import Testing
 

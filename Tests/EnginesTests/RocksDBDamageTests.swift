@@ -1,5 +1,5 @@
 #if RocksDB
-    import EngineFaults
+    import FlotillaEngineFaults
     import Engines
     import Foundation
     import Testing

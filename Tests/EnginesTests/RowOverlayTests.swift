@@ -1,5 +1,5 @@
 #if LMDB || SQLite
-    import EngineFaults
+    import FlotillaEngineFaults
     import Testing
 
     import Engines

@@ -1,5 +1,5 @@
+import FlotillaRESP
 import Keyspace
-import RESP
 
 /// What libFuzzer calls with whatever it thinks of: the bytes of a connection, the first of which says in which pieces they come.
 /// Nothing may trap, hold more than was sent and a little, or answer what the protocol doesn't know.

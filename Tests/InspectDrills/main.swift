@@ -3,9 +3,9 @@
 // The long runs behind scripts/drills: every file of a directory of each engine, of a snapshot and of a backup cut at
 // each sixteenth, and N bits flipped in each; `inspect` and `verify` read what is left.
 
-import EngineFaults
+import FlotillaEngineFaults
+import FlotillaInspectFixtures
 import Foundation
-import InspectFixtures
 
 func say(_ line: String) { FileHandle.standardOutput.write(Data("\(line)\n".utf8)) }
 func note(_ line: String) { FileHandle.standardError.write(Data("\(line)\n".utf8)) }

@@ -1,7 +1,7 @@
-import EngineFaults
 public import Engines
+import FlotillaEngineFaults
+import FlotillaInspect
 import Foundation
-import Inspect
 
 /// Damages stores, and has `inspect` and `verify` read them as a user would: in processes of their own.
 ///

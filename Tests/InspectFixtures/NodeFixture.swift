@@ -1,8 +1,8 @@
 public import Engines
-import Inspect
+import FlotillaInspect
+import FlotillaSharding
 public import Keyspace
 public import RaftLog
-import Sharding
 
 /// Stopped nodes with a little of everything, made by the very code that makes a server's: applied commands, sessions,
 /// a frozen shard, a staged one, decisions, a log that was compacted. The same bytes on every engine and every time.

@@ -1,6 +1,6 @@
 import Engines
+import FlotillaInspect
 import Foundation
-import Inspect
 import Keyspace
 import RaftLog
 import Synchronization

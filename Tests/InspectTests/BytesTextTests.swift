@@ -1,7 +1,7 @@
 import Engines
+import FlotillaInspect
+import FlotillaInspectFixtures
 import Foundation
-import Inspect
-import InspectFixtures
 import RaftLog
 import Testing
 

@@ -1,4 +1,4 @@
-import InspectFixtures
+import FlotillaInspectFixtures
 import Testing
 
 /// A sample of what scripts/drills does at length: whatever the damage, `inspect` and `verify` come to an end.

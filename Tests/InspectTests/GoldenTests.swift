@@ -1,7 +1,7 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
+import FlotillaInspectFixtures
 import Foundation
-import InspectFixtures
 import Testing
 
 /// What the commands print, word by word. `FLOTILLA_REWRITE_GOLDEN=1` writes the files anew; look at the difference.

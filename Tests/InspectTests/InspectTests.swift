@@ -1,8 +1,8 @@
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
+import FlotillaInspect
+import FlotillaInspectFixtures
 import Foundation
-import Inspect
-import InspectFixtures
 import Keyspace
 import Testing
 

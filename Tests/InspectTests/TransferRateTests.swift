@@ -1,4 +1,4 @@
-import Inspect
+import FlotillaInspect
 import Testing
 
 /// The limiter, under a clock that the test moves.

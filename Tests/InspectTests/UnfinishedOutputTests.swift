@@ -1,6 +1,6 @@
 import Engines
+import FlotillaInspect
 import Foundation
-import Inspect
 import Testing
 
 /// What a command makes is there as a whole or not at all, and nobody else's files go with it.

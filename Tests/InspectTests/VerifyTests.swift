@@ -1,12 +1,12 @@
 import Bytes
-import EngineFaults
 import Engines
+import FlotillaEngineFaults
+import FlotillaInspect
+import FlotillaInspectFixtures
+import FlotillaSharding
 import Foundation
-import Inspect
-import InspectFixtures
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Whole, damaged, or readable and not sealed.

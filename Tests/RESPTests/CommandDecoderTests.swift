@@ -1,5 +1,5 @@
+import FlotillaRESP
 import Keyspace
-import RESP
 import Testing
 
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

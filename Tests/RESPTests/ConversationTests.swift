@@ -1,5 +1,5 @@
+import FlotillaRESP
 import Keyspace
-import RESP
 import Testing
 
 @Suite struct ConversationTests {

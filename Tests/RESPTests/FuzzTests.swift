@@ -1,4 +1,4 @@
-import RedisFuzz
+import FlotillaRedisFuzz
 import Testing
 
 /// What `scripts/fuzz` does for hours, for a moment.

@@ -1,4 +1,4 @@
-import RESP
+import FlotillaRESP
 import Testing
 
 @Suite struct ReadOrderTests {

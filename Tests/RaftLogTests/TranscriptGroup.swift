@@ -1,6 +1,6 @@
 import Engines
+import FlotillaSimulator
 import RaftLog
-import Simulator
 
 /// A group of replicas whose network, disks and clock stand still until a transcript moves them: the simulator's shells,
 /// with nobody but the transcript to say when a round is, and when a disk is done.

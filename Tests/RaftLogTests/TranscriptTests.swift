@@ -1,6 +1,6 @@
+import FlotillaSimulator
 import Foundation
 import RaftLog
-import Simulator
 import Testing
 
 /// Runs Transcripts/*.txt: commands in, text out, one file for each section of the paper, as in etcd's raft.

@@ -1,4 +1,4 @@
-import Server
+import FlotillaServer
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
+import FlotillaServer
 import RaftLog
-import Server
 import Testing
 
 @Suite struct ChangeConsentTests {

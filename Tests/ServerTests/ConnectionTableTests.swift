@@ -1,4 +1,4 @@
-import Admission
+import FlotillaAdmission
 import Testing
 
 @Suite struct ConnectionTableTests {

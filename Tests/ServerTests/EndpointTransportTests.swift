@@ -1,11 +1,11 @@
-import Admission
+import FlotillaAdmission
+import FlotillaServer
 import FoundationEssentials
 import GRPCCore
 import Keyspace
 import NIOCore
 import NIOHPACK
 import NIOPosix
-import Server
 import Testing
 import Wire
 

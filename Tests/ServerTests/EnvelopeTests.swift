@@ -1,7 +1,7 @@
 import Bytes
+import FlotillaServer
 import Keyspace
 import RaftLog
-import Server
 import Testing
 import Wire
 

@@ -1,6 +1,6 @@
-import Admission
+import FlotillaAdmission
+import FlotillaHTTPService
 import Foundation
-import HTTPService
 import Keyspace
 import Testing
 

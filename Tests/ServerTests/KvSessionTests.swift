@@ -1,8 +1,8 @@
-import Admission
+import FlotillaAdmission
+import FlotillaServer
 import FoundationEssentials
 import GRPCCore
 import Keyspace
-import Server
 import Synchronization
 import Testing
 import Wire

@@ -1,5 +1,5 @@
-import Admission
-import Server
+import FlotillaAdmission
+import FlotillaServer
 import Synchronization
 import Testing
 

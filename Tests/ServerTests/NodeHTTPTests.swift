@@ -1,9 +1,9 @@
 import Engines
-import HTTPService
+import FlotillaHTTPService
+import FlotillaServer
+import FlotillaTelemetry
 import Keyspace
 import RaftLog
-import Server
-import Telemetry
 import Testing
 
 /// `/metrics`, `/healthz`, `/readyz`.

@@ -1,5 +1,5 @@
-import Admission
-import HTTPService
+import FlotillaAdmission
+import FlotillaHTTPService
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1

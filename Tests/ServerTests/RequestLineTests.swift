@@ -1,4 +1,4 @@
-import HTTPService
+import FlotillaHTTPService
 import Testing
 
 /// What a browser or a person writes into a request line.

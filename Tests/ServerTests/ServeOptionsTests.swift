@@ -1,6 +1,6 @@
 import Engines
+import FlotillaServer
 import Keyspace
-import Server
 import Testing
 import Wire
 

@@ -1,9 +1,9 @@
 import Engines
+import FlotillaServer
+import FlotillaSharding
 import Foundation
 import Keyspace
 import RaftLog
-import Server
-import Sharding
 import Synchronization
 import Testing
 

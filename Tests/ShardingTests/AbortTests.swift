@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Moves that are to end without arriving: what the map says of them, and what a group's log makes of it.

@@ -1,5 +1,5 @@
+import FlotillaSharding
 import Keyspace
-import Sharding
 import Testing
 
 /// `KeyGuard.absentSince`, which implements `WATCH` on an absent key.

@@ -1,8 +1,8 @@
 import Bytes
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 @Suite struct ControllerMachineTests {

@@ -1,6 +1,6 @@
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Nonsense gets a sentence that names the thing and the remedy, and no new config.

@@ -1,8 +1,8 @@
 import Bytes
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// What a group's log has decided of a move stands for ever, in as few rows as that takes.

@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 @Suite struct DigestTallyTests {

@@ -1,6 +1,6 @@
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// TTLs in true time. All times are milliseconds after `start`.

@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Fences and key versions after forced commands. Group 7 holds shard 0 under epoch 1.

@@ -1,8 +1,8 @@
 import Bytes
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Writes, and what makes a retried one execute once.

@@ -1,6 +1,6 @@
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// What whoever asks for a frozen shard is told, and when.

@@ -1,6 +1,6 @@
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Shards are spread by what they carry.

@@ -1,6 +1,6 @@
 import Engines
+import FlotillaSharding
 import RaftLog
-import Sharding
 
 /// Applies a recorded log and hashes the state after each entry.
 ///

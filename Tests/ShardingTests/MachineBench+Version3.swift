@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 
 let activationOfVersion3 = VersionActivation(.v3, prepared: [Incarnation(high: 1, low: 1)])
 

@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 
 /// A machine with a log of its own and a disk: commands in, replies out, no cluster.
 final class MachineBench<Machine: StateMachine> {

@@ -1,8 +1,8 @@
 import Engines
+import FlotillaSharding
 import Foundation
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// No committed command may make apply throw or trap, whatever it holds, and every engine makes the same of it: a

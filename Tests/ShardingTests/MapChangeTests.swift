@@ -1,5 +1,5 @@
+import FlotillaSharding
 import Keyspace
-import Sharding
 import Testing
 
 /// What has changed from one version of the map to the next, as a controller makes them.

@@ -1,6 +1,6 @@
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// Moves in a world where questions and answers are lost, leaders change at any step and both ends are restarted.

@@ -1,5 +1,5 @@
+import FlotillaSharding
 import Keyspace
-import Sharding
 import Testing
 
 /// Planned moves go through the controller a few at a time.

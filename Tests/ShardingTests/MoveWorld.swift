@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 
 /// Groups that move shards among themselves: the drivers, desks and machines of production over disks in memory, one
 /// seed for everything that happens. A group's log is agreed on by itself here; who leads, who has applied how much, who

@@ -1,5 +1,5 @@
+import FlotillaSharding
 import Keyspace
-import Sharding
 import Testing
 
 /// A plan says what would move, and why.

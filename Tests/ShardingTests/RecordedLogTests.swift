@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Foundation
 import Keyspace
-import Sharding
 import Testing
 
 /// A log entry keeps its meaning in every later release. A changed apply rule needs a new cluster version.

@@ -1,7 +1,7 @@
 import Engines
+import FlotillaSharding
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// A shard's way from one group to another: every step idempotent, decided once, and of no concern to other shards.

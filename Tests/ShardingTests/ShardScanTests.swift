@@ -1,5 +1,5 @@
 import Engines
-import Sharding
+import FlotillaSharding
 import Testing
 
 @Suite struct ShardScanTests {

@@ -1,6 +1,6 @@
+import FlotillaSharding
+import FlotillaTelemetry
 import Keyspace
-import Sharding
-import Telemetry
 import Testing
 
 /// How fast transfers go while others use the node.

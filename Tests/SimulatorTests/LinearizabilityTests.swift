@@ -1,5 +1,5 @@
+import FlotillaSimulator
 import Keyspace
-import Simulator
 import Testing
 
 /// Histories that one key can have, and others that it can't.

@@ -1,5 +1,5 @@
+import FlotillaSimulator
 import RaftLog
-import Simulator
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
+import FlotillaSimulator
 import Foundation
-import Simulator
 import Synchronization
 import Testing
 

@@ -2,11 +2,11 @@
 // `flotilla snapshot`, and it starts itself again to read.
 
 import ArgumentParser
-import CommandSupport
 import Engines
+import FlotillaCommandSupport
+import FlotillaInspectCommands
+import FlotillaInspectFixtures
 import Foundation
-import InspectCommands
-import InspectFixtures
 import Keyspace
 
 struct SnapshotTool: ParsableCommand {

@@ -1,4 +1,4 @@
-import Telemetry
+import FlotillaTelemetry
 import Testing
 
 @Suite struct TelemetryTests {

@@ -1,5 +1,5 @@
 #if LMDB
-    internal import CLMDB
+    internal import FlotillaCLMDB
     internal import Glibc
     internal import Synchronization
 

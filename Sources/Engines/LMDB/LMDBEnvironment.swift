@@ -1,5 +1,5 @@
 #if LMDB
-    package import CLMDB
+    package import FlotillaCLMDB
     internal import Glibc
     internal import Synchronization
 

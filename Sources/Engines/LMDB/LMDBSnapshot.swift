@@ -1,5 +1,5 @@
 #if LMDB
-    internal import CLMDB
+    internal import FlotillaCLMDB
     internal import Synchronization
 
     /// A read transaction with the overlay of batches that are not in the file yet.

@@ -1,11 +1,11 @@
 #if RocksDB
-    internal import CMemtable
+    internal import FlotillaCMemtable
 #endif
 #if LMDB
-    internal import CLMDB
+    internal import FlotillaCLMDB
 #endif
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 #endif
 
 extension EngineKind {

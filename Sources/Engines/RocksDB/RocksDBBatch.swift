@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import CRocksDB
+    internal import FlotillaCRocksDB
 
     /// A batch in the form that RocksDB gives it itself, which is also the form of its log (`write_batch.cc`): a sequence
     /// number of 8 bytes, which RocksDB fills in, a count of 4, and the records: a tag, the family's number, and one or

@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import CRocksDB
+    internal import FlotillaCRocksDB
     internal import Glibc
     package import Synchronization
 

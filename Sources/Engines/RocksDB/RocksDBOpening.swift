@@ -1,6 +1,6 @@
 #if RocksDB
     internal import Bytes
-    internal import CRocksDB
+    internal import FlotillaCRocksDB
     internal import Glibc
 
     /// How a directory is opened, and when a log that ends in damage is forgiven.

@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import CRocksDB
+    internal import FlotillaCRocksDB
     internal import Synchronization
 
     final class RocksSnapshot: ReadSnapshot, @unchecked Sendable {

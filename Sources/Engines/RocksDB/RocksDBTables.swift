@@ -1,5 +1,5 @@
 #if RocksDB
-    internal import CRocksDB
+    internal import FlotillaCRocksDB
 
     /// Writes sorted records into RocksDB table files: RocksDB's own form of a family in motion, and its fastest way
     /// to take one in.

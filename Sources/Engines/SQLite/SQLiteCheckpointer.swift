@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
     internal import Glibc
 
     /// Moves pages from the log into the file beside the commits, on a thread and a connection of its own.

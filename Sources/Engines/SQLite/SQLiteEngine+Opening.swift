@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 
     /// What is done to a file before the engine works on it.
     extension SQLiteEngine {

@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
     internal import Glibc
     internal import Synchronization
 

@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 
     /// A family as a SQLite database of its own: `family.db`, with one table `rows` like a family's.
     ///

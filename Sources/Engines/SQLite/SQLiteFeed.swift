@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 
     /// A row for `SQLiteFeed`. The bytes stay until the source is asked for the next one.
     package struct SQLiteRow {

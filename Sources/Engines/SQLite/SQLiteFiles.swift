@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 
     /// SQLite's usual files, which give the disk their work bit by bit (decision 0047): every sync waits for what lies before it.
     ///

@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
 
     /// Runs SQLite's integrity check. Row checksums cannot reveal a row that a damaged page or index hides.
     enum SQLiteIntegrity {

@@ -1,5 +1,5 @@
 #if SQLite
-    internal import CSQLite
+    internal import FlotillaCSQLite
     internal import Synchronization
 
     /// A connection with an open read transaction, and the overlay of what was not in the file yet.

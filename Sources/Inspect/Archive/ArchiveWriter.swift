@@ -1,9 +1,9 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
 public import RaftLog
-internal import Sharding
 
 /// Fills the directory of an archive. It is an archive once `seal` has returned; before that nothing takes it for one.
 public final class ArchiveWriter {

@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 public import RaftLog
-internal import Sharding
 
 /// A backup whose parts fit together: a controller, and exactly the groups of its shard map.
 public struct Backup: Sendable {

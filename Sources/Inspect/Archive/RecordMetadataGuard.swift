@@ -1,6 +1,6 @@
 internal import Engines
+internal import FlotillaSharding
 internal import RaftLog
-internal import Sharding
 
 /// Keeps release cada8d8 from misreading a format-1 archive.
 ///

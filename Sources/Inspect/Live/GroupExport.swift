@@ -1,8 +1,8 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// A group's state, exported into files by a node that serves it.
 public protocol GroupExport: Sendable {

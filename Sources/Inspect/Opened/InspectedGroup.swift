@@ -1,7 +1,7 @@
 public import Engines
+public import FlotillaSharding
 public import Keyspace
 public import RaftLog
-public import Sharding
 
 /// One Raft group of an opened store, read in the same way wherever it lies.
 public struct InspectedGroup {

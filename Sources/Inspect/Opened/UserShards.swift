@@ -1,8 +1,8 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Which user records a tool asks for.
 public struct RecordSelection: Sendable {

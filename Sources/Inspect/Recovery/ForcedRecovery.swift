@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 internal import Keyspace
 public import RaftLog
-internal import Sharding
 
 /// A stopped node whose group has lost its quorum for good: what it holds, and how it goes on as the only member.
 ///

@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// One entry of a group's log, decoded (docs/operations/inspect.md).
 public struct EntryReport: Encodable, Sendable {

@@ -1,6 +1,6 @@
 internal import Engines
+internal import FlotillaSharding
 internal import RaftLog
-internal import Sharding
 
 /// What one full read of a shard's family finds in it.
 public struct ShardContents: Encodable, Sendable {

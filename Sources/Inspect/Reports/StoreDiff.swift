@@ -1,9 +1,9 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 internal import Glibc
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// One key that differs.
 public struct Difference: Encodable, Sendable, Equatable {

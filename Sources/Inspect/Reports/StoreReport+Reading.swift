@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 extension StoreReport {
     /// What is read to make a report.

@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What a snapshot, backup or directory holds: `flotilla snapshot inspect`, and its JSON (docs/operations/inspect.md).
 public struct StoreReport: Encodable, Sendable {

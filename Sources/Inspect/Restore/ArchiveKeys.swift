@@ -1,8 +1,8 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// The user keys of a snapshot or backup: shard by shard, in order within each, and on from behind any of them.
 ///

@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Makes the data directories of a new cluster from a backup.
 public enum Restore {

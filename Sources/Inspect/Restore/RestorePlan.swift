@@ -1,8 +1,8 @@
 internal import Bytes
 public import Engines
+internal import FlotillaSharding
 public import Keyspace
 public import RaftLog
-internal import Sharding
 
 /// Where a backup is to live: the nodes of the new cluster.
 public struct RestoreTarget: Sendable, Equatable {

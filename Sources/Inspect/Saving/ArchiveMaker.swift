@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Makes snapshots and backups of stopped nodes.
 public enum ArchiveMaker {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What must hold for each row of a shard's family, and for its sessions together. Allocates for no user record.
 final class ShardCheck {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Glibc
 internal import RaftLog
-internal import Sharding
 
 extension StoreVerifier {
     /// Seal, manifest, headers, every file's length and checksum, every family's content hash, and what the contents

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 extension StoreVerifier {
     /// Every row of every family, the tables that name the families, each group's log, and what they say of each other.

@@ -1,8 +1,8 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 extension StoreVerifier {
     /// The checks for a group's shard families, by name; a table that contradicts itself is found on the way.

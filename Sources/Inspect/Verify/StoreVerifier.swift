@@ -1,7 +1,7 @@
 public import Engines
+internal import FlotillaSharding
 internal import Glibc
 internal import RaftLog
-internal import Sharding
 
 /// Reads all of a snapshot, backup or directory, and says what in it is damaged or contradicts the rest.
 ///

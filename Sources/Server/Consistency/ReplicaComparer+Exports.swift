@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// Exports of a shard group's state, checked against the other replicas at the same log index.
 extension ReplicaComparer: ExportVerifier {

@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// Collects the digests of a group's replicas and acts on their differences. It works on any member.
 struct ReplicaComparer: Sendable {

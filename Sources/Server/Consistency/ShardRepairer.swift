@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// Replaces this replica's quarantined scopes, one after the other. `RepairOrder` describes the steps.
 struct ShardRepairer: Sendable {

@@ -1,8 +1,8 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// The shell of a `ControllerCore`: tells it what happens in a controller's node, and carries out what it says.

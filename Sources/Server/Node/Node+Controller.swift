@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 extension Node where Machine == ControllerMachine {
     /// The hold on moves, as this node knows it.

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 extension Node where Machine == GroupMachine {
     private static var trimInterval: Milliseconds { 1_000 }

@@ -1,6 +1,6 @@
+internal import FlotillaSharding
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// A replica with an unverified snapshot keeps all members from compacting their logs. The member that can verify the
 /// snapshot then catches up from the log, and its independent copy is not overwritten by another snapshot.

@@ -1,10 +1,10 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// Snapshots of a group, from one member to another: the leader asks, the follower fetches.

@@ -1,12 +1,12 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
+internal import FlotillaTelemetry
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
-internal import Telemetry
 
 /// What controller and group nodes have in common: a directory, an engine, one replica, and how it comes to
 /// take part. See `ARCHITECTURE.md`, "Node startup".

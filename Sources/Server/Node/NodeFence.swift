@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// Holds a node's `Fence`. Every client request and every outgoing migration passes `refusal(of:)`.

@@ -1,8 +1,8 @@
+internal import FlotillaTelemetry
 package import Keyspace
 internal import RaftHost
 package import RaftLog
 internal import Synchronization
-internal import Telemetry
 
 /// What a node counts of itself since its process began.
 package final class NodeMetrics: Sendable {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// A node's knowledge of damage in its group: its own marks, disputes among the replicas, and the alarms for both.

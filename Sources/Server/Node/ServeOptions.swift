@@ -1,8 +1,8 @@
-internal import Admission
 public import Engines
+internal import FlotillaAdmission
+internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What a node is told when it starts.
 public struct ServeOptions: Sendable {

@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
 internal import Logging
 internal import RaftLog
-internal import Sharding
 
 /// Saves the readable rows of a damaged copy as JSON lines, outside the engine, before a repair replaces them.
 struct SetAsideFile: ~Copyable {

@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 internal import Wire
 
 /// Requests to the Consistency service of another member of the group.

@@ -1,8 +1,8 @@
-internal import ClientCore
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
-internal import Sharding
 internal import Synchronization
 internal import Wire
 

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
-internal import Sharding
 internal import Wire
 
 extension CheckScope {

@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 internal import Wire
 

@@ -1,12 +1,12 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 internal import Wire
 

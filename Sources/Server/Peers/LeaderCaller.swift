@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import GRPCCore
 internal import Keyspace
 internal import Wire

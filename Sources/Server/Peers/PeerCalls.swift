@@ -1,10 +1,10 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 internal import Wire
 
 /// Who answers at an address.

@@ -1,8 +1,8 @@
+internal import FlotillaTelemetry
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
-internal import Telemetry
 
 /// Measures how long the other members take to answer a small call. (The Raft stream goes one way, and its messages wait
 /// for disks.) It keeps what they say of their engines.

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import RaftLog
-internal import Sharding
 internal import Wire
 
 extension ShardChanges {

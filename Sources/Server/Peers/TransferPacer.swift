@@ -1,10 +1,10 @@
 internal import Engines
+internal import FlotillaSharding
+internal import FlotillaTelemetry
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
-internal import Telemetry
 
 /// Shared by all that carries files of shards and snapshots through this node: carries out a `TransferPace`.
 final class TransferPacer: Sendable {

@@ -1,8 +1,8 @@
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 internal import Wire
 
 /// Requests from one node to the Upgrade service of another.

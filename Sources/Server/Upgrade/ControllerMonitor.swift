@@ -1,9 +1,9 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 internal import Synchronization
 
 /// Runs `ControllerCheck` on the controller's leader, and holds migrations while the leader's map is in doubt.

@@ -1,8 +1,8 @@
+internal import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
-internal import Sharding
 
 /// Raises the active version of one Raft group, on its leader.
 struct VersionActivator<Machine: StateMachine>: Sendable {

@@ -1,6 +1,6 @@
 package import Engines
+internal import FlotillaSharding
 package import RaftLog
-internal import Sharding
 
 /// The shell of one replica without threads: in which order its driver hears of things, and what a disk takes at once.
 ///

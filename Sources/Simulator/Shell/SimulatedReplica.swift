@@ -1,6 +1,6 @@
 package import Engines
+package import FlotillaSharding
 package import RaftLog
-package import Sharding
 
 /// What a machine has answered: one of the cluster, or one that was made to be looked at.
 package enum MachineReply: Equatable {

@@ -1,7 +1,7 @@
-internal import ClientCore
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Whoever runs the cluster: has groups join and leave, moves, pins and weighs, and holds moves now and then.
 struct Administrator {

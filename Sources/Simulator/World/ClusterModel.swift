@@ -1,6 +1,6 @@
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What the logs of all groups mean together, command by command, in the order in which some replica first applies them:
 /// who serves each shard under which epoch, and every write of a session once, with one answer, wherever its shard is. It

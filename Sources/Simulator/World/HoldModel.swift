@@ -1,5 +1,5 @@
+internal import FlotillaSharding
 internal import RaftLog
-internal import Sharding
 
 /// When moves are held, by the word of the controller's log.
 struct HoldModel {

@@ -1,5 +1,5 @@
+internal import FlotillaSharding
 internal import RaftLog
-internal import Sharding
 
 /// What a seed sets once: small limits, so that every path of flow control is walked, and the sizes of things.
 struct Knobs {

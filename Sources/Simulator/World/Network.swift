@@ -1,8 +1,8 @@
-internal import ClientCore
 internal import Engines
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What the network does to whatever is sent.
 struct Network {

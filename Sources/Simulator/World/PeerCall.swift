@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What nodes ask each other beside Raft's messages, as `PeerCalls`, `ExportFetch` and `ControllerLink` do.
 enum PeerQuestion {

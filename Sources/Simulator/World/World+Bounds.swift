@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What waits, and what is kept in memory, is bounded, whatever goes wrong.
 extension World {

@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import Keyspace
 
 /// One call to the controller that is under way.

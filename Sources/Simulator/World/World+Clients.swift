@@ -1,7 +1,7 @@
-internal import ClientCore
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Clients, and what becomes of the steps that their cores say.
 extension World {

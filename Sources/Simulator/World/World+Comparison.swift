@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// A request to the Consistency service, or for the export of a repair.
 enum ConsistencyRequest {

@@ -1,8 +1,8 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Disks that are full, damaged or lost, and what the operator does about it.
 extension World {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What a node's doors make of requests, as `GroupFront` and the controller's service do: proposals, reads, answers.
 extension World {

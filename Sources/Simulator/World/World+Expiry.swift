@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What clients were promised about TTLs, in true time.
 struct ExpiryModel {

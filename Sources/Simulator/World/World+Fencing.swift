@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// The disk of a replica whose group was lost, in case it turns up again.
 struct LostReplica {

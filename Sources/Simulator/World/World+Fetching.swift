@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// A shard on its way to a disk. Only its rows outlive the process.
 struct Incoming {

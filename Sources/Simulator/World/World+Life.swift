@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// How processes come to life: carries out what a `NodeCore` says, as `Node` does.
 extension World {

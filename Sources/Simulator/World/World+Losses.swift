@@ -1,6 +1,6 @@
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Targets that are lost while a shard is frozen for them, and whose moves the administrator ends by force. Once the map has ended
 /// the move they come back after all, with what they had staged or activated.

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What must hold of moves whenever one of their steps is committed, and at the end.
 extension World {

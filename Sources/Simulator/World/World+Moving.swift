@@ -1,6 +1,6 @@
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// The shell of a `MoveDriver`, as `ShardMover` is: it tells the driver what happens, and carries out what it asks for.
 extension World {

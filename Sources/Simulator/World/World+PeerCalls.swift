@@ -1,7 +1,7 @@
-internal import ClientCore
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// How a question of one node reaches another, and what ends it: the time limits are those of `PeerCalls` and `Liveness`.
 extension World {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What a node makes of other nodes' questions, as `PeerService`, `ControllerService` and `Node` do.
 extension World {

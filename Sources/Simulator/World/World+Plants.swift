@@ -1,5 +1,5 @@
+internal import FlotillaSharding
 internal import RaftLog
-internal import Sharding
 
 extension World {
     /// Known defects above Raft that can be put back on purpose, to see that they are found.

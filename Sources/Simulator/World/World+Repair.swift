@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Background checks and repairs, as `ConsistencyMonitor` and `ShardRepairer` run them.
 extension World {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// Carries out what drivers say, as `ReplicaHost` and a node's transport do.
 extension World {

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// What the controller's nodes do by themselves: `ControllerDesk` without threads.
 extension World {

@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import Keyspace
 
 /// Streams of requests from clients to nodes, as `SessionStream` has them: `SessionWindow` decides who is told what.

@@ -1,7 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// A target member's side of moves, as `MoveTarget` carries it out: a copy of a shard is fetched, loaded into a family that
 /// nothing maps, checked, noted beside the log, and follows what changes at the source.

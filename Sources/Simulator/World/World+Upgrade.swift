@@ -1,8 +1,8 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// The `upgrade` scenario: nodes move between release 70b7754 and this build, and an operator finalizes, under all faults.
 ///

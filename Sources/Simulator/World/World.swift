@@ -1,8 +1,8 @@
-internal import ClientCore
 internal import Engines
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// A seeded cluster under virtual time: a controller, data groups, and clients that write and read through it, over a
 /// network, disks and clocks that fail.

@@ -1,4 +1,4 @@
-internal import ClientCore
+internal import FlotillaClientCore
 internal import Keyspace
 
 /// A client program: the state that its operations share, and those that are under way.

@@ -1,8 +1,8 @@
-internal import ClientCore
 internal import Engines
+internal import FlotillaClientCore
+internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Sharding
 
 /// One node: a disk that survives crashes, and a process that doesn't.
 ///

@@ -1,9 +1,9 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftLog
-import Sharding
 
 /// Nodes whose directories hold one of everything that the format knows.
 enum FixtureNodes {

@@ -1,9 +1,9 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftLog
-import Sharding
 
 /// A cluster of a controller and groups 100 and 101, one stopped node of each, with known contents.
 struct SmallCluster {

@@ -1,9 +1,9 @@
 import Engines
+import FlotillaInspect
+import FlotillaSharding
 import Foundation
-import Inspect
 import Keyspace
 import RaftLog
-import Sharding
 import Testing
 
 /// The directory of a node, filled without a server: commands go through the machine and the log as in production.

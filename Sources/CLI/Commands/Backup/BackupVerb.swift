@@ -1,0 +1,67 @@
+import ArgumentParser
+import FlotillaCommandSupport
+import FlotillaInspectCommands
+import FlotillaServer
+
+struct BackupVerb: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Back up a cluster.", subcommands: [Create.self])
+
+    struct Create: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "create",
+            abstract:
+                "Back up the controller and all groups, from a running cluster or from stopped nodes.",
+            discussion: """
+                With --controllers the cluster keeps serving. The backup contains every write acknowledged before \
+                it began. New migrations wait until it finishes.
+
+                With --from, give one directory for the controller and one per group. Choose the replica with the \
+                highest applied index (`flotilla snapshot inspect --quick`); unapplied entries are left out. All \
+                directories must date from the same moment, with no migration in progress.
+
+                Example:
+                  flotilla backup create --controllers localhost:50051 --out monday
+                """)
+        @Option(
+            help: "A stopped node's directory, or a copy of one; once for the controller and for each group.",
+            transform: ArgumentText.plain)
+        var from: [String] = []
+        @Option(help: "The controllers' addresses of a running cluster, HOST:PORT,…") var controllers: String?
+        @Option(
+            help: "An earlier backup of this cluster from which to reuse unchanged shards.",
+            transform: ArgumentText.plain)
+        var since: String?
+        @OptionGroup var live: LiveOptions
+        @Option(help: "Seconds to wait for running migrations.")
+        var moveTimeout = 300
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
+            String
+        @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
+        var format: OutputFormat = .table
+
+        func validate() throws {
+            guard from.isEmpty == (controllers != nil) else {
+                throw ValidationError(
+                    "Name a running cluster with --controllers, or stopped nodes' directories with --from.")
+            }
+            if !from.isEmpty, live.rate != nil || since != nil {
+                throw ValidationError("--rate and --since go with --controllers.")
+            }
+            try require("--move-timeout", moveTimeout, atLeast: 0)
+            if let controllers { _ = try addressList(controllers, "--controllers") }
+        }
+
+        func run() async throws {
+            if let controllers {
+                let backup = LiveBackup(
+                    controllers: commaList(controllers), out: out, since: since, rate: try live.transferRate,
+                    moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json
+                )
+                return try await interruptible { try await backup.run() }
+            }
+            try SaveStopped.backUp(
+                from: from, out: out, asJSON: format == .json, madeBy: "flotilla \(ServerVersion.current)")
+        }
+    }
+}

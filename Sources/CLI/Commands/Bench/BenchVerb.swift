@@ -1,0 +1,230 @@
+import ArgumentParser
+import Client
+import FlotillaBench
+import FlotillaCommandSupport
+import FlotillaEngineBench
+internal import Keyspace
+
+struct BenchVerb: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bench", abstract: "Benchmark a cluster or the storage engines.",
+        subcommands: [Cluster.self, Count.self, Move.self, EnginesCommand.self])
+
+    struct Cluster: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "cluster", abstract: "Measure a cluster's throughput, latency and CPU use.",
+            discussion: """
+                Server CPU time is reported for nodes on this machine.
+
+                Example:
+                  flotilla bench cluster --work put --clients 1,64 --seconds 10
+                """)
+        @OptionGroup var cluster: ClusterOptions
+        @Option(help: "put, get or mix (half and half).") var work: String = "put"
+        @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
+        @Option(help: "Value size in bytes, 1 to 8388608.") var valueSize = 256
+        @Option(help: "Seconds for each row, greater than 0.") var seconds = 10.0
+        @Option(help: "Operations for each row, instead of seconds; at least 1.") var count: Int?
+        @Option(help: "Number of distinct keys, at least 1.") var keySpace = 100_000
+        @Option(help: "Zipf exponent of the key distribution, 0 (uniform) to 10. YCSB uses 0.99.")
+        var zipf = 0.0
+        @Option(
+            help: "Open-loop rate in operations per second, 0.1 to 10000000 (default: closed loop).")
+        var rate: Double?
+        @Option(
+            name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, at least 1."
+        )
+        var streams = 1
+
+        func validate() throws {
+            if ClusterBench.Work(rawValue: work) == nil { throw ValidationError("--work takes put, get or mix.") }
+            let numbers = clients.split(separator: ",").map { Int($0) ?? 0 }
+            if numbers.isEmpty || numbers.contains(where: { !(1...1024).contains($0) }) {
+                throw ValidationError(
+                    "--clients takes numbers from 1 to 1024, separated by commas; not \"\(clients)\".")
+            }
+            try require("--value-size", valueSize, in: 1...Limits.valueBytesMax, "bytes")
+            try require("--seconds", positiveSeconds: seconds)
+            if let count { try require("--count", count, atLeast: 1) }
+            try require("--key-space", keySpace, atLeast: 1)
+            try require("--zipf", zipf, in: 0...10)
+            if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations per second") }
+            try require("--connections (--streams)", streams, atLeast: 1)
+        }
+
+        private static func show(_ done: Int) {
+            StandardError.write("\r\(done) operations ")
+        }
+
+        func run() async throws {
+            // Each of at most 1,024 callers uses one stream.
+            let client = cluster.makeClient(streamsPerNode: min(streams, 1_024))
+            let controller = cluster.makeController()
+            let config = try await report { () throws(ClientError) in try await controller.query() }
+            let servers = findServerPIDs(Set(config.map.groups.values.flatMap(\.addresses)))
+            var results: [ClusterBench.Result] = []
+            for number in clients.split(separator: ",").compactMap({ Int($0) }) {
+                var bench = ClusterBench()
+                bench.work = ClusterBench.Work(rawValue: work) ?? .put
+                bench.clients = number
+                bench.valueBytes = valueSize
+                bench.seconds = min(seconds, ArgumentLimits.waitSecondsMax)
+                bench.count = count
+                bench.keySpace = keySpace
+                bench.skew = zipf
+                bench.rate = rate
+                bench.serverPIDs = servers
+                let isTerminal = StandardError.isTerminal
+                var show: (@Sendable (Int) -> Void)?
+                if isTerminal { show = { @Sendable done in Self.show(done) } }
+                let result = await bench.run(client, progress: show)
+                if isTerminal { note("\r") }
+                results.append(result)
+            }
+            await client.shutdown()
+            if cluster.format == .json { try writeJSON(results) } else { try StandardOutput.write(text(results)) }
+            for result in results {
+                guard let rest = result.notBegun, rest > result.operations / 1_000 else { continue }
+                note(
+                    """
+                    flotilla: \(rest) operations were due but never started, and are excluded from the latencies; \
+                    the cluster or the \(result.clients) clients cannot sustain this --rate
+                    """)
+            }
+            guard let idle = results.first(where: { $0.operations == 0 }) else { return }
+            note("flotilla: no operation succeeded: \(idle.firstError ?? "the time was too short")")
+            throw Exit.unavailable
+        }
+    }
+
+    struct Move: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "move",
+            abstract: "Migrate a shard back and forth under load and measure the pause.",
+            discussion: "Requires two groups. Writes keys named \"move:N\" and does not delete them.")
+        @OptionGroup var cluster: ClusterOptions
+        @Option(help: "The shard to migrate.") var shard = 0
+        @Option(help: "MiB of data to load into the shard, 1 to 65536.") var size = 64
+        @Option(help: "Value size in bytes, 1 to 8388608 (default: random, 200 to 4096).") var valueSize: Int?
+        @Flag(inversion: .prefixedNo, help: "Load the shard first. Not needed when repeating a run of the same size.")
+        var fill =
+            true
+        @Option(help: "Number of migrations, 1 to 10000.") var moves = 20
+        @Option(help: "Concurrent writers, 0 to 1024.") var writers = 16
+        @Option(help: "Concurrent readers, 0 to 1024.") var readers = 16
+        @Option(help: "Percentage of clients that use the migrating shard, 0 to 100.") var share = 25
+        @Option(help: "Seconds of baseline measurement before each migration, 0.1 to 86400.") var pause = 2.0
+
+        func validate() throws {
+            try require("--shard", shard, in: 0...Limits.shardCountMax - 1)
+            try require("--size", size, in: 1...65_536, "MiB")
+            if let valueSize { try require("--value-size", valueSize, in: 1...Limits.valueBytesMax, "bytes") }
+            try require("--moves", moves, in: 1...10_000)
+            try require("--writers", writers, in: 0...1_024)
+            try require("--readers", readers, in: 0...1_024)
+            try require("--share", share, in: 0...100)
+            try require("--pause", pause, in: ArgumentLimits.seconds, "seconds")
+        }
+
+        func run() async throws {
+            var bench = MoveBench()
+            bench.shard = ShardID(clamping: shard)
+            bench.mebibytes = size
+            if let valueSize { bench.valueBytes = valueSize...valueSize }
+            bench.isFilled = !fill
+            bench.moves = moves
+            bench.writers = writers
+            bench.readers = readers
+            bench.share = share
+            bench.pauseSeconds = pause
+            let (client, controller) = (cluster.makeClient(), cluster.makeController())
+            let result: MoveBench.Result
+            do {
+                result = try await bench.run(client, controller) { move in
+                    note(
+                        "group \(move.from) to \(move.to): \(milliseconds(move.arrived)), longest gap of writes "
+                            + "\(milliseconds(move.writeGap)), of reads \(milliseconds(move.readGap))")
+                }
+            } catch let obstacle as MoveBench.Obstacle {
+                note("flotilla: \(obstacle)")
+                throw Exit.failed
+            } catch let error as ClientError {
+                try await report { () throws(ClientError) in throw error }
+                throw Exit.failed
+            }
+            await client.shutdown()
+            if cluster.format == .json { try writeJSON(result) } else { try StandardOutput.write(text(result)) }
+        }
+    }
+
+    /// eRaft's form: `bench N [CLIENTS]`.
+    struct Count: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "count", abstract: "Put N keys and report throughput and latency.")
+        @OptionGroup var cluster: ClusterOptions
+        @Argument(help: "Operations, at least 1.") var count: Int
+        @Argument(help: "Concurrent clients, 1 to 1024.") var clients = 1
+
+        func validate() throws {
+            try require("COUNT", count, atLeast: 1)
+            try require("CLIENTS", clients, in: 1...1024)
+        }
+
+        func run() async throws {
+            var bench = ClusterBench()
+            bench.clients = clients
+            bench.count = count
+            bench.warmupSeconds = 0
+            let client = cluster.makeClient()
+            let result = await bench.run(client)
+            await client.shutdown()
+            if cluster.format == .json { try writeJSON(result) } else { try StandardOutput.write(text([result])) }
+            if result.errors > 0 {
+                note("flotilla: \(result.errors) operations failed: \(result.firstError ?? "")")
+                throw Exit.failed
+            }
+        }
+    }
+}
+
+private func milliseconds(_ value: Double?) -> String { value.map { "\(decimal($0, 0)) ms" } ?? "-" }
+
+/// The least, the median and the most of all moves.
+private func text(_ result: MoveBench.Result) -> String {
+    func row(_ name: String, _ values: [Double?], _ show: (Double?) -> String = milliseconds) -> [String] {
+        let sorted = values.compactMap(\.self).sorted()
+        guard let last = sorted.last else { return [name, "-", "-", "-"] }
+        return [name, show(sorted[0]), show(sorted[sorted.count / 2]), show(last)]
+    }
+    let moves = result.moves
+    return tableText(
+        ["\(moves.count) MOVES OF \(result.mebibytes) MIB", "LEAST", "MEDIAN", "MOST"],
+        [
+            row("longest gap of writes", moves.map(\.writeGap)), row("longest gap of reads", moves.map(\.readGap)),
+            row("until the target serves", moves.map(\.arrived)),
+            row("until the source's copy is gone", moves.map(\.collected)),
+            row("rate, MiB/s", moves.map { Double(result.mebibytes) * 1_000 / max(1, $0.arrived) }) {
+                decimal($0 ?? 0, 0)
+            },
+            row("other shards' throughput vs. baseline", moves.map(\.others)) { decimal($0 ?? 0, 2) },
+            row("other shards' p99 vs. baseline", moves.map(\.othersP99)) { decimal($0 ?? 0, 1) },
+        ]) + (result.errors > 0 ? "\(result.errors) operations failed: \(result.firstError ?? "")\n" : "")
+}
+
+private func text(_ results: [ClusterBench.Result]) -> String {
+    func number(_ value: Double) -> String { decimal(value, 2) }
+    return tableText(
+        [
+            "WORK", "CLIENTS", "OPS/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS", "SERVER CPU µS/OP",
+            "CLIENT CPU µS/OP", "ERRORS",
+        ],
+        results.map { result in
+            [
+                result.work, "\(result.clients)", decimal(result.operationsPerSecond, 0),
+                number(result.p50),
+                number(result.p99), number(result.p999), number(result.max),
+                result.serverCPUPerThousand.map { decimal($0, 0) } ?? "-",
+                decimal(result.clientCPUPerThousand, 0), "\(result.errors)",
+            ]
+        })
+}

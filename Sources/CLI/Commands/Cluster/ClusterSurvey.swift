@@ -1,0 +1,68 @@
+import Client
+import FlotillaSharding
+import Keyspace
+
+/// Queries every member of the controller and of all joined groups for its versions.
+struct ClusterSurvey {
+    let clusterID: [UInt8]
+    let upgrade: UpgradeSurvey
+    /// By address; unreachable nodes are absent.
+    let statuses: [String: NodeStatus]
+
+    init(_ cluster: ClusterOptions, _ client: StatusClient) async throws(ClientError) {
+        let controller: ControllerClient = cluster.makeController()
+        let map: ShardMap = try await controller.query().map
+        var groups: [GroupID: [String]] = map.groups.mapValues(\.addresses)
+        groups[.controller] = cluster.addresses
+        var nodes: [UpgradeSurvey.Node] = []
+        var statuses: [String: NodeStatus] = [:]
+        for (gid, addresses) in groups.sorted(by: { $0.key < $1.key }) {
+            for member in await Self.members(of: gid, at: addresses, clusterID: map.clusterID) {
+                var node: UpgradeSurvey.Node = UpgradeSurvey.Node(gid: gid, address: member.address, versions: nil)
+                if let status = member.status {
+                    node.versions = try? await client.versions(of: status, at: node.address)
+                }
+                statuses[member.address] = member.status
+                nodes.append(node)
+            }
+        }
+        clusterID = map.clusterID
+        upgrade = UpgradeSurvey(nodes)
+        self.statuses = statuses
+    }
+
+    /// The group's own membership counts: the shard map and `--endpoints` may be incomplete or out of date.
+    private static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8]) async -> [AskedNode] {
+        func query(_ addresses: [String]) async -> [AskedNode] {
+            await nodeStatuses(addresses, gid: gid).map { node in
+                var node: AskedNode = node
+                if node.status?.gid != gid || node.status?.clusterID != clusterID { node.status = nil }
+                return node
+            }
+        }
+        let listed: [AskedNode] = await query(addresses)
+        let newest: NodeStatus? = listed.compactMap(\.status).max { $0.lastApplied < $1.lastApplied }
+        let members: [String] = newest?.members.map(\.address) ?? []
+        return members.isEmpty || members == addresses ? listed : await query(members)
+    }
+
+    func party(_ gid: GroupID) -> Party { Party(clusterID: clusterID, gid: gid, identity: []) }
+
+    func controllerLeader() throws(ClientError) -> String {
+        let leaders: [String: NodeStatus] = statuses.filter { $1.gid == .controller && $1.role == .leader }
+        guard let leader = leaders.max(by: { $0.value.term < $1.value.term }) else {
+            throw ClientError(.unavailable, "the controller has no leader; see `flotilla controller status`")
+        }
+        return leader.key
+    }
+}
+
+extension [UpgradeSurvey.Node] {
+    /// One indented line for each node that blocks finalization.
+    var blockerLines: String {
+        map { node in
+            let group: String = node.gid == .controller ? "controller" : "group \(node.gid)"
+            return "\n  \(node.address) (\(group)) " + (node.versions.map { "runs \($0.build)" } ?? "is unreachable")
+        }.joined()
+    }
+}

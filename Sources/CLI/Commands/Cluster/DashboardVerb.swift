@@ -1,0 +1,117 @@
+import ArgumentParser
+import FlotillaCommandSupport
+import FlotillaDashboard
+import FlotillaServer
+internal import Glibc
+internal import Keyspace
+import Logging
+
+struct DashboardVerb: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dashboard",
+        abstract: "Serve the web dashboard.",
+        discussion: """
+            Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Anyone who \
+            can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
+            docs/operations/dashboard.md.
+
+            Example:
+              flotilla dashboard --controllers localhost:50051 --port 8080
+            """)
+
+    @Option(
+        name: [.customLong("controllers"), .customLong("endpoints"), .customLong("config-addrs")],
+        help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
+    var controllers: String?
+    @Option(help: "HTTP port, 0 to 65535; 0 picks a free port.") var port = 8080
+    @Option(help: "The address to listen on.") var listen = "127.0.0.1"
+    @OptionGroup var doors: DoorArguments
+    @Option(help: "Polling interval, 100ms to 1m, such as 500ms or 5s.") var updateInterval = GoDuration(
+        .seconds(5))
+    @OptionGroup var actions: DashboardActions
+    @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
+
+    func validate() throws {
+        if Logger.Level(rawValue: logLevel) == nil {
+            throw ValidationError(
+                "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
+        }
+        try require("--port", port, in: ArgumentLimits.port)
+        if !Address(host: listen, port: port).isIPv4 {
+            throw ValidationError("--listen takes an IP address, not \"\(listen)\".")
+        }
+        _ = try controllerAddresses(controllers, "--controllers")
+        if !(Duration.milliseconds(100)...Duration.seconds(60)).contains(updateInterval.value) {
+            throw ValidationError("--update-interval takes 100ms to 1m.")
+        }
+    }
+
+    func run() async throws {
+        let address = Address(host: listen, port: port)
+        try doors.allow([Door(address, to: actions.allowActions ? "read every key and move shards" : "read every key")])
+        let signals = StopSignals()
+        let options = DashboardOptions(
+            listen: address,
+            controllers: try controllerAddresses(controllers, "--controllers"),
+            interval: updateInterval.value,
+            allowActions: actions.allowActions, hosts: actions.allowHost)
+        let server = try await startDashboard(options, logLevel: Logger.Level(rawValue: logLevel) ?? .info)
+        try StandardOutput.writeLine("dashboard: http://\(server.endpoint)")
+        await signals.wait()
+        server.stop()
+        fflush(nil)
+        ProcessEnd.now(0)
+    }
+}
+
+struct DashboardActions: ParsableArguments {
+    @Flag(help: "Allow shard migrations from the dashboard.") var allowActions = false
+    @Option(help: "An additional host name to accept in dashboard requests.")
+    var allowHost: [String] = []
+}
+
+func startDashboard(_ options: DashboardOptions, logLevel: Logger.Level) async throws -> DashboardServer {
+    var logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
+    logger.logLevel = logLevel
+    do { return try await DashboardServer(options, version: ServerVersion.current, log: logger) } catch {
+        note("flotilla: \(error)")
+        throw Exit.unavailable
+    }
+}
+
+extension Duration {
+    /// Rounded down; what is negative is none.
+    var milliseconds: UInt64 { UInt64(max(0, self / .milliseconds(1))) }
+}
+
+/// A duration as Go writes it: numbers with units one after another, as in "5s", "1m30s", "250ms".
+package struct GoDuration: ExpressibleByArgument, Equatable {
+    package var value: Duration
+
+    init(_ value: Duration) { self.value = value }
+
+    init?(argument: String) {
+        // Longer units first: "ms" is no "m".
+        let units: [(String, Double)] = [
+            ("ms", 1e-3), ("us", 1e-6), ("µs", 1e-6), ("ns", 1e-9), ("h", 3600), ("m", 60), ("s", 1),
+        ]
+        var rest = argument[...]
+        var seconds = 0.0
+        while !rest.isEmpty {
+            let number = rest.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
+            rest = rest.dropFirst(number.count)
+            guard let amount = Double(number), let (unit, factor) = units.first(where: { rest.hasPrefix($0.0) }) else {
+                return nil
+            }
+            seconds += amount * factor
+            rest = rest.dropFirst(unit.count)
+        }
+        guard !argument.isEmpty, seconds.isFinite, seconds < 1e9 else { return nil }
+        value = .seconds(seconds)
+    }
+
+    var defaultValueDescription: String {
+        let (seconds, attoseconds) = value.components
+        return attoseconds == 0 ? "\(seconds)s" : "\(Int(value / .milliseconds(1)))ms"
+    }
+}

@@ -1,0 +1,50 @@
+import ArgumentParser
+import FlotillaCommandSupport
+import FlotillaServer
+import FoundationEssentials
+
+/// Whether and how a node serves Redis' clients.
+struct RESPArguments: ParsableArguments {
+    @Option(
+        help:
+            "Serve Redis clients on this port, 0 to 65535; 0 picks a free port (see docs/guides/redis.md)."
+    )
+    var respPort: Int?
+    @Option(
+        help: "Require Redis clients to authenticate with the password on this file's first line.",
+        transform: ArgumentText.plain
+    )
+    var respPasswordFile: String?
+    @Flag(help: "Forward Redis commands to the owning group, for clients without cluster support.")
+    var respProxy = false
+    @Flag(help: "Allow FLUSHALL and FLUSHDB, which delete all keys that this node serves.") var respFlush = false
+
+    func validate() throws {
+        if let respPort { try require("--resp-port", respPort, in: ArgumentLimits.port) }
+        let alone = [
+            ("--resp-password-file", respPasswordFile != nil), ("--resp-proxy", respProxy), ("--resp-flush", respFlush),
+        ].first { $0.1 }
+        if respPort == nil, let alone { throw ValidationError("\(alone.0) is for --resp-port; give both.") }
+    }
+
+    func complete(_ options: inout ServeOptions) throws {
+        guard let respPort else { return }
+        options.respPort = respPort
+        options.respProxy = respProxy
+        options.respFlush = respFlush
+        if let respPasswordFile { options.respPassword = try Self.password(in: respPasswordFile) }
+    }
+
+    private static func password(in path: String) throws -> [UInt8] {
+        guard let text = FileManager.default.contents(atPath: path) else {
+            note("flotilla: can't read the password in \(path); give a file that this user can read")
+            throw Exit.usage
+        }
+        let line = Array(text.prefix { $0 != 0x0A && $0 != 0x0D })
+        guard !line.isEmpty, line.count <= 512 else {
+            note("flotilla: the first line of \(path) is not a valid password; it must have 1 to 512 bytes")
+            throw Exit.usage
+        }
+        return line
+    }
+}

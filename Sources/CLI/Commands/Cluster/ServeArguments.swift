@@ -1,0 +1,127 @@
+public import ArgumentParser
+public import Engines
+import FlotillaCommandSupport
+import FlotillaHTTPService
+import FlotillaServer
+internal import Glibc
+internal import Keyspace
+import Logging
+
+extension EngineKind: ExpressibleByArgument {}
+
+/// What both kinds of nodes are told, and how they run: until a signal, or until they can't.
+struct ServeArguments: ParsableArguments {
+    @Option(help: "Node ID: its zero-based position in --cluster.") var id: UInt64
+    @Option(help: "Addresses of the group's nodes, HOST:PORT,…") var cluster: String
+    @Option(help: "This node's data directory.", transform: ArgumentText.plain) var db: String
+    @Option(help: "rocksdb, lmdb or sqlite.") var engine: EngineKind = .rocksdb
+    @Option(help: "Bind address, IP:PORT (default: the node's address in --cluster).") var listen: String?
+    @Option(help: "Applied log entries to retain for lagging followers.")
+    var retain: UInt64 = 10_000
+    @Option(
+        help:
+            "Serve /metrics, /healthz and /readyz on this port, 0 to 65535; 0 picks a free port.")
+    var httpPort: Int?
+    @Option(
+        help:
+            """
+            Memory limit for requests and responses in MiB, 256 to 1048576 (default: an eighth of memory, at most \
+            4096).
+            """
+    )
+    var memoryBudget: Int?
+    @Option(
+        help:
+            """
+            Combined rate limit for this node's shard and snapshot transfers in MiB/s, 1 to 1048576 (default: \
+            unlimited).
+            """
+    )
+    var moveRate: Int?
+    @OptionGroup var doors: DoorArguments
+    @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
+    @Flag(help: .hidden) var exitWithParent = false
+
+    var addresses: [String] { commaList(cluster) }
+
+    var logger: Logger {
+        var logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
+        logger.logLevel = Logger.Level(rawValue: logLevel) ?? .info
+        return logger
+    }
+
+    struct Running: Sendable {
+        /// Returns once `failure` says something, or the task is cancelled.
+        var untilFailure: @Sendable () async -> Void
+        var failure: @Sendable () -> String?
+        var stop: @Sendable () async -> Void
+    }
+
+    func validate() throws {
+        if Logger.Level(rawValue: logLevel) == nil {
+            throw ValidationError(
+                "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
+        }
+        if engine == .memory { throw ValidationError("A server's --engine must be rocksdb, lmdb or sqlite.") }
+        let nodes = try addressList(cluster, "--cluster")
+        guard id < UInt64(nodes.count) else {
+            throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
+        }
+        if let listen, Address(listen) == nil { throw ValidationError("--listen takes IP:PORT, not \"\(listen)\".") }
+        if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
+        if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
+        if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
+    }
+
+    /// All of a node's listeners are at one address. Only Redis' clients can be asked for a password.
+    private static func doors(of options: ServeOptions) throws(ServeError) -> [Door] {
+        let endpoint = try options.validated()
+        var doors = [Door(endpoint, to: "read and change everything")]
+        if let port = options.httpPort {
+            doors.append(Door(Address(host: endpoint.host, port: port), to: "read the node's metrics"))
+        }
+        if let port = options.respPort {
+            let address = Address(host: endpoint.host, port: port)
+            doors.append(
+                Door(
+                    address, to: "run Redis commands", asksForPassword: options.respPassword != nil,
+                    passwordOption: "--resp-password-file"))
+        }
+        return doors
+    }
+
+    func run(_ options: ServeOptions, _ start: () async throws -> Running) async throws {
+        let running: Running
+        do {
+            try doors.allow(Self.doors(of: options))
+            running = try await start()
+        } catch let error as ServeError {
+            note("flotilla: \(error.description)")
+            throw ExitCode(error.exitCode)
+        } catch let error as ListenError {
+            note("flotilla: \(error.description)")
+            throw Exit.unavailable
+        } catch let error as EngineError {
+            note("flotilla: \(error.description)")
+            throw Exit.failed
+        }
+        let signals = StopSignals(exitWithParent: exitWithParent)
+        await withTaskGroup { group in
+            group.addTask { await signals.wait() }
+            group.addTask { await running.untilFailure() }
+            await group.next()
+            group.cancelAll()
+        }
+        // Asked once more: a signal may come together with the end of the replica.
+        if let failure = running.failure() {
+            note("flotilla: \(failure)")
+            // Nothing can be saved any more; leaving at once can't make it worse.
+            fflush(nil)
+            ProcessEnd.now(Exit.failed.rawValue)
+        }
+        await running.stop()
+        // Connections are still open and end with the process, without the handlers of a normal end: other threads run.
+        fflush(nil)
+        ProcessEnd.now(0)
+    }
+}

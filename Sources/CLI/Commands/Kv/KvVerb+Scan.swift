@@ -1,0 +1,88 @@
+import ArgumentParser
+import Client
+import FlotillaCommandSupport
+
+extension KvVerb {
+    struct Scan: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "scan", abstract: "Print keys and values from all shards in key order.",
+            discussion: """
+                Each line has a key, a tab and a value. On a terminal, non-printable bytes appear as \\xNN. Use \
+                -w json if the data contains tabs or newlines. --prefix can be combined with --start and --end.
+
+                Example:
+                  flotilla kv scan --prefix user: --limit 10
+                """)
+        @OptionGroup var cluster: ClusterOptions
+        @Option(help: "First key.") var start = ByteArgument()
+        @Option(help: "Exclusive upper bound; empty means no bound.") var end = ByteArgument()
+        @Option(help: "Only keys with this prefix.") var prefix = ByteArgument()
+        @Option(help: "Maximum number of pairs, at least 0 (default: 1000, and a note if there are more).")
+        var limit: Int?
+        @Flag(help: "Print keys only.") var keysOnly = false
+
+        private static let limitUsual = 1_000
+        private static let pieceBytes = 1 << 20
+
+        func validate() throws {
+            if let limit { try require("--limit", limit, atLeast: 0) }
+        }
+
+        func run() async throws {
+            let range = ScanRange(start: start.bytes, end: end.bytes, prefix: prefix.bytes)
+            if range.isEmpty || limit == 0 { return try write([]) }
+            if let limit, cluster.format != .json { return try await print(range, limit) }
+            // One more than is printed says whether there are more.
+            let asked = limit ?? Self.limitUsual + 1
+            let client = cluster.makeClient()
+            var pairs = try await report { () throws(ClientError) in
+                try await client.scan(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly)
+            }
+            let isCut = limit == nil && pairs.count > Self.limitUsual
+            if isCut { pairs.removeLast() }
+            try write(pairs)
+            if isCut {
+                note("flotilla: there are more keys than these \(Self.limitUsual); raise --limit to see them")
+            }
+        }
+
+        /// As they come: there may be more than fit into memory.
+        private func print(_ range: ScanRange, _ limit: Int) async throws {
+            let client = cluster.makeClient()
+            var failure: (any Error)?
+            try await report { () throws(ClientError) in
+                try await client.scan(start: range.start, end: range.end, limit: limit, keysOnly: keysOnly) { pairs in
+                    do { try write(pairs) } catch { failure = error }
+                    return failure == nil && !StandardOutput.isReaderGone
+                }
+            }
+            if let failure { throw failure }
+        }
+
+        private func write(_ pairs: [FlotillaClient.Pair]) throws {
+            if cluster.format == .json {
+                return try writeJSON(
+                    pairs.map { pair in
+                        var object = JSONObject()
+                        object.setBytes("key", pair.key)
+                        if !keysOnly { object.setBytes("value", pair.value) }
+                        return object
+                    })
+            }
+            let isShown = StandardOutput.isTerminal
+            var text: [UInt8] = []
+            for pair in pairs {
+                text += isShown ? TerminalText.escape(pair.key) : pair.key
+                if !keysOnly {
+                    text.append(9)
+                    text += isShown ? TerminalText.escape(pair.value) : pair.value
+                }
+                text.append(10)
+                guard text.count >= Self.pieceBytes else { continue }
+                try StandardOutput.write(text)
+                text.removeAll(keepingCapacity: true)
+            }
+            try StandardOutput.write(text)
+        }
+    }
+}

@@ -1,0 +1,114 @@
+import ArgumentParser
+import Client
+import Engines
+import FlotillaCommandSupport
+import FlotillaServer
+import Glibc
+
+/// One program under several names: `flotilla` with its verbs, and eRaft's programs, which are links to it.
+package enum Program {
+    /// Comes before anything that waits: threads have files, and one could take the place of a standard stream that is closed.
+    ///
+    /// - Parameter end: see `ProcessEnd`.
+    package static func prepare(commit: String, endingBy end: @escaping @Sendable (Int32) -> Never) {
+        ServerVersion.setCommit(commit)
+        ProcessEnd.goes(by: end)
+        StandardStreams.prepare()
+    }
+
+    /// Carries out what the command line says, and returns the exit code. After `prepare`.
+    package static func main() async -> Int32 {
+        // A reader of our output that goes away is no reason to die with a signal.
+        signal(SIGPIPE, SIG_IGN)
+        // Who started us may ignore how its children end; we must hear it of ours.
+        signal(SIGCHLD, SIG_DFL)
+        return await run(ArgumentText.commandLine())
+    }
+
+    /// Carries out the command, and says what came of it: its exit code.
+    private static func run(_ words: [String]) async -> Int32 {
+        let name = (words.first ?? "flotilla").split(separator: "/").last.map(String.init) ?? "flotilla"
+        var arguments = Array(words.dropFirst())
+        do {
+            if let program = SeedProgram(rawValue: name) {
+                let translated: [String]?
+                do throws(SeedProgram.UsageError) { translated = try program.translate(arguments) } catch {
+                    sayTyped("\(name): \(error)\n\(program.usage)")
+                    return Exit.usage.rawValue
+                }
+                guard let translated else {
+                    try StandardOutput.writeLine(program.usage)
+                    return 0
+                }
+                arguments = translated
+            }
+            var command = try await Flotilla.asyncParseAsRoot(arguments)
+            FlotillaClient.prepareProcess(forNode: command is GroupVerb.Serve || command is ControllerVerb.Serve)
+            if var command = command as? any AsyncParsableCommand {
+                try await command.run()
+            } else {
+                try command.run()
+            }
+            return 0
+        } catch {
+            return end(error, arguments)
+        }
+    }
+
+    /// What a command that was thrown out of says, and its exit code (docs/reference/exit-codes.md).
+    private static func end(_ error: any Error, _ arguments: [String]) -> Int32 {
+        switch error {
+        case is OutputFailure, is InputFailure:
+            note("flotilla: \(error)")
+            return Exit.failed.rawValue
+        case let error as ClientError:
+            note("flotilla: \(error.message)")
+            return error.exitCode.rawValue
+        case let error as EngineError:
+            note("flotilla: \(error.sentence)")
+            return error.exitCode.rawValue
+        default: break
+        }
+        let code = Flotilla.exitCode(for: error)
+        let text = Flotilla.fullMessage(for: error)
+        guard !text.isEmpty else { return code.rawValue }
+        guard code != .success else {
+            // Help, the version, a script for a shell.
+            do { try StandardOutput.writeLine(text) } catch { return end(error, arguments) }
+            return code.rawValue
+        }
+        sayTyped(text)
+        if code == .validationFailure, let hint = DashHint.hint(arguments) { sayTyped(hint) }
+        return code.rawValue
+    }
+
+    /// A sentence with what was typed in it, as it was typed.
+    private static func sayTyped(_ text: String) { StandardError.write(ArgumentText.bytes(of: text) + [10]) }
+}
+
+package struct Flotilla: AsyncParsableCommand {
+    /// The build, then one line for each engine library.
+    private static var versionText: String {
+        let libraries: [String] = EngineKind.durable.compactMap { kind in kind.libraryVersion.map { "\(kind) \($0)" } }
+        return (["flotilla \(serverBuild)"] + libraries).joined(separator: "\n")
+    }
+
+    static let configuration = CommandConfiguration(
+        commandName: "flotilla",
+        abstract: "A distributed, sharded, linearizable key-value store.",
+        discussion: """
+            Example:
+              flotilla local &
+              flotilla kv put hello world
+              flotilla kv get hello
+
+            Exit codes: 0 ok, 1 failed, 2 not found, compare failed or data damaged, 64 usage, 69 unavailable, 75 \
+            outcome unknown.
+            FLOTILLA_ENDPOINTS sets the controller addresses (HOST:PORT,HOST:PORT,…).
+            """,
+        version: versionText,
+        subcommands: [
+            KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
+            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self,
+        ])
+}

@@ -1,0 +1,33 @@
+internal import ArgumentParser
+internal import FlotillaCommandSupport
+internal import FlotillaInspect
+internal import Keyspace
+
+struct FormatOption: ParsableArguments {
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
+    var format: OutputFormat = .table
+
+    var isJSON: Bool { format == .json }
+}
+
+/// Which records.
+struct SelectionOptions: ParsableArguments {
+    @Option(help: "Only keys with this prefix (\\xNN escapes a byte).") var prefix: String?
+    @Option(help: "Only this shard.") var shard: ShardID?
+    @Option(help: "Only this group.") var group: GroupID?
+
+    func selection(_ hex: HexOption) throws -> RecordSelection {
+        var selection = RecordSelection()
+        selection.prefix = try prefix.map { try hex.parse($0, "--prefix") } ?? []
+        selection.shard = shard
+        selection.gid = group
+        return selection
+    }
+}
+
+struct PathArgument: ParsableArguments {
+    @Argument(
+        help: "A snapshot, a backup, or the directory of a stopped node or a copy of one.",
+        transform: ArgumentText.plain)
+    var path: String
+}

@@ -1,0 +1,88 @@
+package import ArgumentParser
+internal import FlotillaCommandSupport
+internal import FlotillaInspect
+
+extension ExistingKeys: ExpressibleByArgument {}
+
+/// `flotilla snapshot restore --into`: the keys go into a live cluster.
+package struct IntoOptions: ParsableArguments {
+    @Option(help: "The live cluster's controllers, HOST:PORT,…") package var into: String?
+    @Option(help: "Prefix to add to every key (\\xNN escapes a byte).") var prefix: String?
+    @Flag(help: "Restore keys under their original names.") var inPlace = false
+    @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @Option(help: "How to treat existing keys: overwrite or keep.")
+    var existing = ExistingKeys.overwrite
+    @Option(help: "Rate limit in keys per second, 0.1 to 1000000000.") var rate: Double?
+    @Option(
+        help: "Progress file for resuming (default: the backup's path plus .restore-progress).",
+        transform: ArgumentText.plain)
+    var progress: String?
+    @Option(help: "Fail after this many seconds without a response, 0.1 to 86400.") var timeout = 120.0
+    @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
+    var format: OutputFormat = .table
+
+    package init() {}
+
+    package var endpoints: [String] { commaList(into ?? "") }
+
+    /// The first option that was given though `--into` wasn't.
+    var stray: String? {
+        if prefix != nil { return "--prefix" }
+        if inPlace { return "--in-place" }
+        if onlyPrefix != nil { return "--only-prefix" }
+        if rate != nil { return "--rate" }
+        if progress != nil { return "--progress" }
+        if existing != .overwrite { return "--existing" }
+        return format == .table ? nil : "-w"
+    }
+
+    package func validate() throws {
+        guard let into else { return }
+        _ = try addressList(into, "--into")
+        let typed = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
+        if typed.isEmpty, !inPlace {
+            throw ValidationError(
+                "Give --prefix P to prefix every key, or --in-place to keep the original names.")
+        }
+        if !typed.isEmpty, inPlace { throw ValidationError("Give --prefix or --in-place, not both.") }
+        if let rate { try require("--rate", rate, in: 0.1...1e9, "keys per second") }
+        try require("--timeout", timeout, in: ArgumentLimits.seconds, "seconds")
+    }
+
+    package func request(from archive: String) -> IntoRequest {
+        var path = archive
+        while path.count > 1, path.hasSuffix("/") { path.removeLast() }
+        var request = IntoRequest(archive: path, progressPath: progress ?? "\(path).restore-progress")
+        request.prefix = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
+        request.onlyPrefix = BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? ""))
+        request.existing = existing
+        request.rate = rate
+        request.patience = .seconds(timeout)
+        return request
+    }
+
+    func run(from archive: String, _ destination: any KeyDestination) async throws {
+        let request = request(from: archive)
+        let start = ContinuousClock.now
+        let summary: IntoSummary
+        do throws(IntoError) {
+            summary = try await IntoRun(request: request, destination: destination).run()
+        } catch {
+            note("flotilla: \(error.sentence)")
+            throw ExitCode(error.exitCode)
+        }
+        if format == .json {
+            try confirmJSON(summary)
+        } else {
+            try StandardOutput.confirm(Self.text(summary, request, (ContinuousClock.now - start) / .seconds(1)))
+        }
+    }
+
+    static func text(_ summary: IntoSummary, _ request: IntoRequest, _ seconds: Double) -> String {
+        let place = request.prefix.isEmpty ? "in place" : "under \"\(BytesText.escaped(request.prefix))\""
+        var text = "\(request.archive): \(summary.keys) keys, \(humanBytes(summary.bytes)), are in cluster "
+        text += "\(summary.clusterId) \(place)"
+        if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }
+        return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it went on" : "")"
+    }
+}

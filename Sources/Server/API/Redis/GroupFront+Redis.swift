@@ -1,0 +1,26 @@
+internal import FlotillaAdmission
+internal import Keyspace
+internal import Logging
+
+extension GroupFront {
+    /// Serves Redis' clients on the node's own address, if it was told a port.
+    func serveRedis(
+        connectionsMax: Int, memory: MemoryBudget, meters: RedisMeters,
+        status: @escaping @Sendable () async throws -> NodeStatus
+    ) async throws -> RedisListener? {
+        let options = node.options
+        guard let port = options.respPort else { return nil }
+        let endpoint = try options.validated()
+        let desk = RedisDesk(
+            self, password: options.respPassword,
+            proxy: options.respProxy ? RedisProxy(controllers: options.controllers) : nil, memory: memory.clients,
+            meters: meters, status: status)
+        let listener = try await RedisListener(
+            Address(host: endpoint.host, port: port), connectionsMax: connectionsMax, desk: desk)
+        // Where others know this node, which may listen on all of its addresses.
+        let host = Address(options.address)?.host ?? endpoint.host
+        node.servesRESP(at: Address(host: host, port: listener.endpoint.port))
+        node.log.info("serving Redis clients on \(listener.endpoint)")
+        return listener
+    }
+}

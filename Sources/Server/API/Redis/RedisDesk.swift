@@ -1,0 +1,443 @@
+internal import Bytes
+internal import Engines
+internal import FlotillaAdmission
+internal import FlotillaRESP
+internal import FlotillaSharding
+internal import FlotillaTelemetry
+internal import Keyspace
+internal import RaftHost
+internal import RaftLog
+internal import Synchronization
+
+/// What the connections of Redis' clients share, and what is answered to questions about more than a few keys.
+final class RedisDesk: Sendable {
+    private static let pageKeys = 1_000
+    /// Of the keys that one answer lists.
+    private static let listBytesMax = 32 << 20
+
+    let front: GroupFront
+    let directory: RedisDirectory
+    let meters: RedisMeters
+    let memory: MemoryLedger
+    let password: [UInt8]?
+    /// `nil`: clients are told who serves what this node doesn't.
+    let proxy: RedisProxy?
+    private let port = Mutex(0)
+    private let cursors = Mutex(ScanCursors())
+    /// How the node is, with its shards.
+    private let status: @Sendable () async throws -> NodeStatus
+
+    init(
+        _ front: GroupFront, password: [UInt8]?, proxy: RedisProxy?, memory: MemoryLedger, meters: RedisMeters,
+        status: @escaping @Sendable () async throws -> NodeStatus
+    ) {
+        self.front = front
+        self.password = password
+        self.proxy = proxy
+        self.memory = memory
+        self.meters = meters
+        memory.showsOut { [clients = meters.clients] in RedisConnection.showOut($0, of: clients) }
+        self.status = status
+        let calls = StatusCalls()
+        directory = RedisDirectory { await calls.status(of: $0) }
+    }
+
+    func listens(at port: Int) { self.port.withLock { $0 = port } }
+
+    /// Whether another node is to be asked for a key, as far as this one knows. Where clients find that out it never is.
+    func isElsewhere(_ key: [UInt8]) -> Bool {
+        guard proxy != nil else { return false }
+        if front.fence.refusal(of: front.shard(ofKey: key)) != nil { return true }
+        guard front.node.host?.status.role == .leader, let map = front.map, map.shardCount > 0 else { return true }
+        return map[Slot.shard(of: key, shardCount: map.shardCount)].gid != front.node.options.gid
+    }
+
+    // MARK: - Refusals
+
+    /// Whether a command that this node refused goes to the proxy, which waits out freezes, elections and overload.
+    func forwards(after error: KvError) -> Bool {
+        guard proxy != nil, error != GroupFront.crowded else { return false }
+        return error.code.leavesItToOthers || error.code == .busy || error.code == .unavailable
+    }
+
+    /// An election takes less. Clients that are told that there is no leader try three times and give up.
+    private static let leaderPatience: Duration = .seconds(2)
+
+    /// What a client hears that wasn't served; `nil`: who would serve it has to be found out first.
+    func refusal(_ error: KvError, slot: Int) -> RESPValue? {
+        // Who knows of no cluster isn't sent to another node.
+        if proxy != nil, error.code.leavesItToOthers { return .error("TRYAGAIN \(error.message)") }
+        if error.code == .noLeader { return nil }
+        switch error.code {
+        case .notLeader: return directory.known(error.leader).map { refusal(error, slot, $0) }
+        // Who led the other group when it took the shard over may be gone since.
+        case .wrongGroup:
+            return front.map.flatMap {
+                directory.knownPlace(of: group(of: slot, error), in: $0, own: front.node.status)
+            }.map { refusal(error, slot, $0) }
+        default: return .refusal(error, slot: slot, other: nil)
+        }
+    }
+
+    func findRefusal(_ error: KvError, slot: Int) async -> RESPValue {
+        if error.code == .noLeader {
+            let leader = await front.node.leader(within: Self.leaderPatience)
+            guard !leader.isEmpty else { return .refusal(error, slot: slot, other: nil) }
+            // Perhaps to this very node.
+            if let other = await directory.find(leader) { return .refusal(Self.elected, slot: slot, other: other) }
+        }
+        if let known = refusal(error, slot: slot) { return known }
+        var other = error.code == .notLeader ? await directory.find(error.leader) : nil
+        if other == nil, let map = front.map {
+            other = await directory.place(of: group(of: slot, error), in: map, own: front.node.status)
+        }
+        return refusal(error, slot, other)
+    }
+
+    /// Who serves a slot, by the map, or by the error if that knows of a later move.
+    private func group(of slot: Int, _ error: KvError) -> GroupID {
+        guard let map = front.map, map.shardCount > 0 else { return error.owner?.gid ?? .none }
+        let row = map.shards[slot * map.shardCount / Limits.slotCount]
+        if let owner = error.owner, owner.epoch > row.epoch { return owner.gid }
+        return row.gid
+    }
+
+    private func refusal(_ error: KvError, _ slot: Int, _ other: Address?) -> RESPValue {
+        // The map is ahead of this node, or behind it: it will serve the slot in a moment, or know who does.
+        if let other, "\(other)" == front.node.respAddress { return .error("TRYAGAIN \(error.message)") }
+        return .refusal(error, slot: slot, other: other)
+    }
+
+    private static let elected = KvError(.notLeader, "another node leads now")
+
+    // MARK: - Questions
+
+    /// `nil`: it takes the disk, other nodes or a while.
+    func answerAtOnce(_ question: NodeQuestion, to client: Int64) -> RESPValue? {
+        switch question {
+        case .time:
+            let now = HostClock.wall()
+            return .array([.string("\(now / 1_000)"), .string("\(now % 1_000 * 1_000)")])
+        case .replicas: return .integer(replicas)
+        case .clients(.own): return .lines(meters.clients.text(.own, for: client))
+        case .slowLog(let question): return meters.answer(question)
+        case .newSession:
+            let token = (0..<SessionStamp.tokenBytes).map { _ in UInt8.random(in: .min ... .max) }
+            return .string(SessionToken.text(token, end: HostClock.wall() + SessionToken.lifetime))
+        default: return nil
+        }
+    }
+
+    /// A transaction's answers, with those to its questions in their places.
+    func complete(
+        _ answers: [RESPValue], _ questions: [Int: NodeQuestion], for client: Int64, counts: @escaping (Int) -> Bool
+    ) async -> RESPValue {
+        var answers = answers
+        for (place, question) in questions.sorted(by: { $0.key < $1.key }) {
+            let found = await answer(question, to: client, counts: counts).answer
+            answers[place] = counts(found.payloadBytes) ? found : Self.noRoom
+        }
+        return .array(answers)
+    }
+
+    /// - Parameter counts: takes note of so many bytes that the answer will have; false: there is no room for them.
+    /// - Returns: the answer, and whether the connection ends behind it: nobody knows what was done.
+    func answer(
+        _ question: NodeQuestion, to client: Int64, counts: @escaping (Int) -> Bool
+    ) async -> (answer: RESPValue, isLast: Bool) {
+        do {
+            return (try await find(question, client, counts), false)
+        } catch let error as KvError {
+            // It is about no slot that another node could have.
+            guard error.code != .notLeader else {
+                return (.error("ERR this node leads no shards now; ask the masters that CLUSTER SLOTS names"), false)
+            }
+            return (.refusal(error, slot: 0, other: nil), error.code == .outcomeUnknown)
+        } catch {
+            return (.error("ERR \(error)"), false)
+        }
+    }
+
+    private func find(
+        _ question: NodeQuestion, _ client: Int64, _ counts: (Int) -> Bool
+    ) async throws -> RESPValue {
+        switch question {
+        case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
+        case .info(let sections): return .lines(try await info().text(sections))
+        case .configuration(let patterns): return configuration(patterns)
+        case .size:
+            try await waitForWrites()
+            return .integer(Int64(clamping: try await keys()))
+        case .randomKey: return try await randomKey()
+        case .keys(let pattern): return try await list(Glob(pattern), counts: counts) { _ in true }
+        case .scan(let cursor, let pattern, let count, let isString):
+            return try await scan(cursor, pattern.map(Glob.init), count, isString, counts)
+        case .keysInSlot(let slot, let limit):
+            let found = try await list(nil, limit: limit, only: slot, counts: counts) { Slot.of($0) == slot }
+            guard limit == nil, case .array(let keys) = found else { return found }
+            return .integer(keys.count)
+        case .cluster(let question): return try await cluster(question)
+        case .clients(let choice): return .lines(meters.clients.text(choice, for: client))
+        case .flush: return try await flush()
+        }
+    }
+
+    /// Deletes all keys of the shards that this node leads, some thousands with each entry of the log.
+    private func flush() async throws -> RESPValue {
+        guard front.node.options.respFlush else {
+            return .error(
+                "NOPERM flushing is disabled; start the node with --resp-flush to allow it")
+        }
+        guard proxy == nil else {
+            return .error(
+                "ERR flushing is not supported with --resp-proxy, because it would delete only this node's keys")
+        }
+        // One that is frozen for a move is refused, and who asks hears that not all is done.
+        for shard in try await shards(where: { $0 != .gone }) {
+            // Once through all keys: what others write behind that stays.
+            var last: [UInt8]? = []
+            while let key = last {
+                switch try await front.node.propose(GroupCommand.clear(shard, after: key).encoded, isUrgent: false) {
+                case .cleared(let through): last = through
+                case .refused(let refusal): throw front.error(refusal)
+                default: throw KvError(.internal, "the state machine returned an unexpected result type")
+                }
+            }
+        }
+        return .ok
+    }
+
+    private func cluster(_ question: ClusterQuestion) async throws -> RESPValue {
+        guard var map = front.map else {
+            throw KvError(.unavailable, "this node has not received the shard map yet")
+        }
+        // Clients that were sent to a shard's new group ask for the whole picture then.
+        for shard in map.shardIDs {
+            guard let owner = front.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
+            if map.groups[owner.gid] != nil { map.shards[shard.index].gid = owner.gid }
+        }
+        return await directory.picture(of: map, own: front.node.status).answer(to: question)
+    }
+
+    /// Until what clients have been told of is written where keys are counted: a leader answers before that.
+    private func waitForWrites() async throws {
+        let own = front.node.host?.status.role == .leader ? front.node.options.gid : .none
+        if own != .none { _ = try await front.node.read(isUrgent: false) { _ in true } }
+        guard let proxy, let map = front.map else { return }
+        var shards: [GroupID: ShardID] = [:]
+        for shard in map.shardIDs where map[shard].gid != .none && map[shard].gid != own {
+            shards[map[shard].gid] = shard
+        }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for shard in shards.values {
+                group.addTask {
+                    _ = try await proxy.page(KvScan(shard: shard, start: [], end: [], limit: 1, keysOnly: true))
+                }
+            }
+            try await group.waitForAll()
+        }
+    }
+
+    /// Others who have what was acknowledged, for certain.
+    private var replicas: Int { (front.node.host?.status.membership.quorum ?? 1) - 1 }
+
+    private func keys() async throws -> UInt64 {
+        let own = try await status()
+        if proxy != nil, let map = front.map { return try await directory.keys(in: map, own: own) }
+        // One that has just arrived is served here, though its source has a copy yet.
+        return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
+    }
+
+    private func info() async throws -> NodeInfo {
+        var info = NodeInfo()
+        let now = HostClock.wall()
+        info.version = ServerVersion.current
+        info.port = port.withLock { $0 }
+        info.uptimeSeconds = (now - min(now, front.node.metrics.startedAt)) / 1_000
+        info.clients = meters.clients.count
+        info.memoryBytes = ProcessUsage.now.residentBytes
+        info.commands = meters.commands.value
+        info.replicas = max(0, (front.node.host?.status.membership.members.count ?? 1) - 1)
+        // Clients begin with this question, also while a group has no leader.
+        info.keys = (try? await keys()) ?? 0
+        info.isProxied = proxy != nil
+        return info
+    }
+
+    private func configuration(_ patterns: [String]) -> RESPValue {
+        let known = [
+            "appendfsync": "always", "appendonly": "yes", "cluster-enabled": proxy == nil ? "yes" : "no",
+            "databases": "1", "maxmemory": "0",
+            "maxmemory-policy": "noeviction", "proto-max-bulk-len": "\(Limits.valueBytesMax)", "save": "",
+            "timeout": "0",
+        ]
+        let globs = patterns.map { Glob(Array($0.utf8)) }
+        let meant = known.sorted { $0.key < $1.key }.filter { setting in
+            globs.contains { $0.matches(Array(setting.key.utf8)) }
+        }
+        return .map(meant.flatMap { [.string($0.key), .string($0.value)] })
+    }
+
+    // MARK: - Keys of this node
+
+    /// The shards that this node serves as its group's leader, or may serve again; if it answers for all others, all of them.
+    private func served() async throws -> [ShardID] {
+        if proxy != nil, let map = front.map { return map.shardIDs }
+        // Whoever asks for a page of a frozen one hears what becomes of it.
+        return try await shards { $0 != .gone }
+    }
+
+    private func shards(where isMeant: (ShardRecord.State) -> Bool) async throws -> [ShardID] {
+        let layout = front.node.layout
+        let records = try await front.node.read(isUrgent: false) { try GroupReader(layout, in: $0).records() }
+        return records.filter { isMeant($0.value.state) }.keys.sorted()
+    }
+
+    private final class PageSink: ResponseSink {
+        private let continuation: CheckedContinuation<KvResponse, Never>
+        init(_ continuation: CheckedContinuation<KvResponse, Never>) { self.continuation = continuation }
+        func send(_ response: KvResponse) { continuation.resume(returning: response) }
+    }
+
+    /// Keys alone; `nil`: the shard has moved away meanwhile, and its keys are listed where it is.
+    private func page(
+        _ shard: ShardID, after key: [UInt8], limit: Int, prefix: [UInt8] = []
+    ) async throws -> (keys: [[UInt8]], more: Bool)? {
+        try await page(shard, from: key.isEmpty ? prefix : key + [0], limit: limit, prefix: prefix)
+    }
+
+    private func page(
+        _ shard: ShardID, from start: [UInt8], limit: Int, prefix: [UInt8]
+    ) async throws -> (keys: [[UInt8]], more: Bool)? {
+        let end = prefix.isEmpty ? [] : successor(ofPrefix: prefix) ?? []
+        let scan = KvScan(shard: shard, start: start, end: end, limit: limit, keysOnly: true)
+        if let proxy { return try await proxy.page(scan) }
+        let response = await withCheckedContinuation { continuation in
+            front.handle([KvRequest(id: 1, .scan(scan))], reply: PageSink(continuation))
+        }
+        switch response.result {
+        case .page(let pairs, let more): return (pairs.map(\.key), more)
+        case .failed(let error) where error.code == .wrongGroup: return nil
+        case .failed(let error): throw error
+        default: throw KvError(.internal, "unexpected response type for a scan")
+        }
+    }
+
+    private static let noRoom = RESPValue.error("OOM the client memory budget is exhausted; retry later")
+
+    private func list(
+        _ pattern: Glob?, limit: Int? = nil, only slot: Int? = nil, counts: (Int) -> Bool,
+        where isMeant: (([UInt8]) -> Bool)
+    ) async throws -> RESPValue {
+        var (found, bytes): ([RESPValue], Int) = ([], 0)
+        for shard in try await served() {
+            if let slot, let count = front.map?.shardCount, slot * count / Limits.slotCount != shard.index { continue }
+            var last: [UInt8] = []
+            while let page = try await page(shard, after: last, limit: Self.pageKeys, prefix: pattern?.prefix ?? []) {
+                let before = bytes
+                for key in page.keys where pattern?.matches(key) ?? true && isMeant(key) {
+                    if let limit, found.count >= limit { return .array(found) }
+                    bytes += key.count + 48
+                    guard bytes <= Self.listBytesMax else {
+                        return .error("ERR too many keys for one reply; use SCAN")
+                    }
+                    found.append(.bytes(key))
+                }
+                // Others may list as many, and a client may take its time to read them.
+                guard counts(bytes - before) else { return Self.noRoom }
+                last = page.keys.last ?? last
+                if !page.more { break }
+            }
+        }
+        return .array(found)
+    }
+
+    private func scan(
+        _ cursor: UInt64, _ pattern: Glob?, _ count: Int, _ isString: Bool, _ counts: (Int) -> Bool
+    ) async throws -> RESPValue {
+        var position = ScanCursors.Position(shard: 0, after: [])
+        if cursor != 0 {
+            guard let kept = cursors.withLock({ $0[cursor] }) else {
+                return .error("ERR the cursor is unknown to this node, or too old; begin again with 0")
+            }
+            position = kept
+        }
+        var (found, left): ([RESPValue], Int) = ([], count)
+        for shard in try await served() where shard >= position.shard {
+            if shard > position.shard { position = ScanCursors.Position(shard: shard, after: []) }
+            while left > 0 {
+                guard let page = try await page(shard, after: position.after, limit: min(left, Self.pageKeys)) else {
+                    break
+                }
+                let keys = page.keys.filter { isString && pattern?.matches($0) ?? true }
+                guard counts(keys.reduce(0) { $0 + $1.count + 48 }) else { return Self.noRoom }
+                found += keys.map { .bytes($0) }
+                left -= page.keys.count
+                position.after = page.keys.last ?? position.after
+                if !page.more { break }
+                if left <= 0 {
+                    let next = cursors.withLock { [position] in $0.keep(position) }
+                    return .array([.string("\(next)"), .array(found)])
+                }
+            }
+            if left <= 0 {
+                let next = cursors.withLock {
+                    $0.keep(ScanCursors.Position(shard: ShardID(clamping: shard.index + 1), after: []))
+                }
+                return .array([.string("\(next)"), .array(found)])
+            }
+        }
+        return .array([.string("0"), .array(found)])
+    }
+
+    private func randomKey() async throws -> RESPValue {
+        // Any key will do: one of a shard that waits isn't waited for.
+        let shards = proxy == nil ? try await shards { $0 == .serving } : try await served()
+        for shard in shards.shuffled() {
+            if let key = try await randomKey(in: shard) { return .bytes(key) }
+        }
+        return .null
+    }
+
+    /// Goes down where keys part, drawing one of the bytes that they go on with, until few are left: any key may come, though not
+    /// equally often.
+    private func randomKey(in shard: ShardID) async throws -> [UInt8]? {
+        var prefix: [UInt8] = []
+        while let page = try await page(shard, after: [], limit: Self.pageKeys, prefix: prefix) {
+            guard page.more else { return page.keys.randomElement() }
+            // One that all others begin with is one of many.
+            if page.keys.first == prefix, Int.random(in: 0..<Self.pageKeys) == 0 { return prefix }
+            var first = page.keys.first { $0.count > prefix.count }
+            // With a long value behind it a page may end with the first key.
+            if first == nil { first = try await find(shard, from: prefix + [0], in: prefix) }
+            guard let first else { return prefix }
+            let common = Array(zip(first, page.keys.last ?? first).prefix { $0 == $1 }.map(\.0))
+            if common.count > prefix.count {
+                var other: [UInt8]?
+                if let next = successor(ofPrefix: common) { other = try await find(shard, from: next, in: prefix) }
+                if other == nil {
+                    prefix = common
+                    continue
+                }
+            }
+            prefix.append(try await drawnByte(shard, behind: prefix, from: first[prefix.count]))
+        }
+        return nil
+    }
+
+    private func drawnByte(_ shard: ShardID, behind prefix: [UInt8], from lowest: UInt8) async throws -> UInt8 {
+        var highest = UInt8.max
+        while highest > lowest {
+            let drawn = UInt8.random(in: lowest...highest)
+            if drawn == lowest { break }
+            if let key = try await find(shard, from: prefix + [drawn], in: prefix) { return key[prefix.count] }
+            highest = drawn - 1
+        }
+        return lowest
+    }
+
+    /// The first key from one on, among those with a prefix.
+    private func find(_ shard: ShardID, from start: [UInt8], in prefix: [UInt8]) async throws -> [UInt8]? {
+        try await page(shard, from: start, limit: 1, prefix: prefix)?.keys.first
+    }
+}

@@ -1,0 +1,45 @@
+internal import FlotillaAdmission
+internal import FlotillaHTTPService
+internal import Keyspace
+internal import NIOCore
+internal import NIOPosix
+
+/// Serves Redis' clients on one address.
+final class RedisListener: Sendable {
+    /// Where it listens, with the port that the system chose for port 0.
+    let endpoint: Address
+    private let gate: ConnectionGate
+    private let runner: Task<Void, any Error>
+    private let desk: RedisDesk
+
+    /// Binds and begins to serve. Throws `ListenError`.
+    init(_ endpoint: Address, connectionsMax: Int, desk: RedisDesk) async throws {
+        try endpoint.checkIsFree()
+        let gate = ConnectionGate(countMax: connectionsMax)
+        self.gate = gate
+        self.desk = desk
+        let listening: NIOAsyncChannel<Void, Never>
+        do {
+            listening = try await gate.listen(
+                host: endpoint.numericHost, port: endpoint.port, group: MultiThreadedEventLoopGroup.singleton
+            ) { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
+                    try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+                    try channel.pipeline.syncOperations.addHandler(RedisConnection(desk, gate))
+                }
+            }
+        } catch {
+            throw ListenError(description: "can't listen on \(endpoint): \(error)")
+        }
+        runner = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
+        self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
+        desk.listens(at: self.endpoint.port)
+    }
+
+    func stop() {
+        runner.cancel()
+        gate.close()
+        desk.proxy?.close()
+    }
+}
