@@ -297,10 +297,28 @@ if !coreOnly {
     let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 
     targets += [
+        // Certificates, and TLS for listeners and outgoing connections.
+        .target(
+            name: "FlotillaTLS",
+            dependencies: [
+                "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"), .product(name: "NIOTLS", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+                .product(name: "X509", package: "swift-certificates"),
+                .product(name: "SwiftASN1", package: "swift-asn1"), .product(name: "Crypto", package: "swift-crypto"),
+            ], path: "Sources/Network/TLS",
+            swiftSettings: settings),
+        .testTarget(
+            name: "TLSTests",
+            dependencies: [
+                "FlotillaTLS", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOEmbedded", package: "swift-nio"),
+            ], swiftSettings: tests),
         // Generated protobuf and gRPC code (scripts/generate-protos), committed.
         .target(
             name: "Wire",
             dependencies: [
+                "FlotillaTLS",
                 "Bytes", "Keyspace", "FlotillaTelemetry", grpcCore, grpcProtobuf, protobuf,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP2", package: "swift-nio-http2"),
@@ -308,7 +326,7 @@ if !coreOnly {
             ], path: "Sources/Network/Wire",
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
-            name: "Client", dependencies: ["Bytes", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
+            name: "Client", dependencies: ["Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
             exclude: ["Core"],
             swiftSettings: settings),
         .testTarget(
@@ -325,6 +343,7 @@ if !coreOnly {
         .target(
             name: "FlotillaHTTPService",
             dependencies: [
+                "FlotillaTLS",
                 "FlotillaAdmission", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ], path: "Sources/Network/HTTP",
@@ -332,6 +351,7 @@ if !coreOnly {
         .target(
             name: "FlotillaServer",
             dependencies: [
+                "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
                 "RaftHost", "RaftLog",
                 "Engines",
@@ -357,6 +377,7 @@ if !coreOnly {
         .target(
             name: "FlotillaDashboard",
             dependencies: [
+                "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
                 "FlotillaHTTPService", "Keyspace",
                 "FlotillaSharding",
@@ -372,6 +393,7 @@ if !coreOnly {
         .target(
             name: "FlotillaCommands",
             dependencies: [
+                "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect",
                 "FlotillaInspectCommands",

@@ -10,14 +10,20 @@ public final class ControllerClient: Sendable {
     /// The addresses that the client was created with.
     public let endpoints: [String]
     private let places: Mutex<ControllerPlaces>
-    private let connections = ConnectionPool()
+    private let connections: ConnectionPool
     private let state = Mutex(ControllerState(seed: .random(in: .min ... .max)))
     private let deadline: Duration
     /// How long to look for the leader before something is to be changed.
     private static let searchMax: Duration = .milliseconds(1_200)
 
     /// - Parameter endpoints: HOST:PORT of its nodes. If others take their places later, they are found by themselves.
-    public init(endpoints: [String], deadline: Duration = .seconds(10)) {
+    public convenience init(endpoints: [String], deadline: Duration = .seconds(10)) {
+        self.init(endpoints: endpoints, deadline: deadline, security: .plaintext)
+    }
+
+    /// Connects with TLS and credentials.
+    public init(endpoints: [String], deadline: Duration = .seconds(10), security: ClientSecurity) {
+        connections = ConnectionPool(security: security.outgoing)
         self.endpoints = endpoints
         places = Mutex(ControllerPlaces(endpoints))
         self.deadline = deadline
@@ -185,6 +191,7 @@ public final class ControllerClient: Sendable {
     private enum Answer: Sendable {
         case done(Flotilla_V1_ConfigResponse)
         case refused(KvError)
+        case rejected(Rejection)
         /// - Parameter hasLeft: the request may have reached the node.
         case silent(hasLeft: Bool)
     }
@@ -213,6 +220,8 @@ public final class ControllerClient: Sendable {
                     places.withLock { $0.learn(response.controllers) }
                     return HeldMap(response.config)
                 case .refused(let error): step = state.withLock { core.refused(error, &$0, now: ClientClock.now) }
+                case .rejected(let rejection):
+                    step = state.withLock { core.rejected(rejection, &$0, now: ClientClock.now) }
                 case .silent(let hasLeft):
                     step = state.withLock { core.silent(hasLeft: hasLeft, &$0, now: ClientClock.now) }
                 }
@@ -240,6 +249,7 @@ public final class ControllerClient: Sendable {
                         Flotilla_V1_Controller.Client(wrapping: connection.client), .flotilla(timeout: patience))
                 })
         } catch {
+            if let rejection: Rejection = Rejection(error) { return .rejected(rejection) }
             return KvError(carriedBy: error).map { .refused($0) } ?? .silent(hasLeft: departure.hasLeft)
         }
     }

@@ -34,10 +34,16 @@ public final class ExportClient: Sendable {
     private static let openTimeout: Duration = .seconds(600)
     /// A node that sends nothing for so long counts as gone.
     private let idleMax: Duration
-    private let connections = ConnectionPool()
+    private let connections: ConnectionPool
     private var liveness: Liveness { Liveness(connections: connections) }
 
-    public init(idleMax: Duration = .seconds(15)) { self.idleMax = idleMax }
+    public convenience init(idleMax: Duration = .seconds(15)) { self.init(idleMax: idleMax, security: .plaintext) }
+
+    /// Connects with TLS and credentials.
+    public init(idleMax: Duration = .seconds(15), security: ClientSecurity) {
+        self.idleMax = idleMax
+        connections = ConnectionPool(security: security.outgoing)
+    }
 
     /// Asks the named node, whatever its role; a leader confirms its office first.
     public func open(
@@ -59,15 +65,22 @@ public final class ExportClient: Sendable {
         var last = ClientError(.unavailable, "\(title) has no address")
         while ContinuousClock.now < end, !addresses.isEmpty, !Task.isCancelled {
             var call = LeaderCall(addresses, first: leader)
+            var handshakes: HandshakeFailures = HandshakeFailures()
             while let address = call.next(), ContinuousClock.now < end, !Task.isCancelled {
                 do { return try await open(address, gid, clusterID, fromLeader: true) } catch {
                     last = Self.failure(error, at: address)
-                    guard last.code == .unavailable else { throw last }
+                    if case .handshake(let message)? = Rejection(error) {
+                        handshakes.failed(at: address, message)
+                    } else if last.code != .unavailable {
+                        throw last
+                    }
                     let refusal = KvError(carriedBy: error)
+                    if let refusal { handshakes.responded(leader: refusal.leader) }
                     leader = refusal.flatMap { $0.leader.isEmpty ? nil : $0.leader }
                     if !call.failed(address, refusal) { break }
                 }
             }
+            if let message: String = handshakes.endRound() { throw ClientError(.failedPrecondition, message) }
             try? await Task.sleep(for: .milliseconds(100))
         }
         throw ClientError(last.code, "\(title) can't be copied from its leader: \(last.message)")
@@ -151,6 +164,7 @@ public final class ExportClient: Sendable {
 
     private static func failure(_ error: any Error, at address: String) -> ClientError {
         if let error = error as? ClientError { return error }
+        if let rejection: Rejection = Rejection(error) { return ClientError(.failedPrecondition, rejection.message) }
         guard let refusal = error as? KvError ?? KvError(carriedBy: error) else {
             if let error = error as? IdleTooLong {
                 return ClientError(.unavailable, "the node at \(address) stopped sending: \(error)")

@@ -23,6 +23,8 @@ public final class FlotillaClient: Sendable {
         /// A session of writes lasts this long on the servers, at most 25 hours, and is renewed after half of it. It
         /// must outlast `deadline` and the difference between the clocks here and there.
         public var sessionLifetime: Duration = .seconds(3_600)
+        /// TLS and credentials.
+        public var security: ClientSecurity = .plaintext
 
         public init() {}
     }
@@ -40,11 +42,12 @@ public final class FlotillaClient: Sendable {
     private let listeners = MapListeners()
     private let watcher = Mutex<Task<Void, Never>?>(nil)
     private let spread = Atomic<Int>(0)
+    private let isShutDown: Atomic<Bool> = Atomic(false)
 
     /// - Parameter endpoints: addresses of the controller's nodes, HOST:PORT.
     public init(endpoints: [String], options: Options = Options()) {
         self.options = options
-        controller = ControllerClient(endpoints: endpoints, deadline: options.deadline)
+        controller = ControllerClient(endpoints: endpoints, deadline: options.deadline, security: options.security)
         state = Mutex(
             ClientState(
                 attemptPatience: options.attemptPatience, sessionLifetime: options.sessionLifetime,
@@ -63,14 +66,18 @@ public final class FlotillaClient: Sendable {
 
     /// Ends the sessions of this client's writes, so that the servers need not remember them until they end by
     /// themselves, and closes the connections. What can't be told within a second is left to the sessions' ends.
+    ///
+    /// Later operations throw `failedPrecondition`.
     public func shutdown() async {
+        isShutDown.store(true, ordering: .relaxed)
         let sessions = state.withLock { $0.sessions.retireAll() }
         let end = ClientClock.now + .seconds(1)
         await withTaskGroup(of: Void.self) { group in
             for (shard, token) in sessions {
                 group.addTask {
-                    let call = KvCall(.shard(shard), isWrite: false, end: end)
-                    _ = try? await self.carryOut(call) { _ in .closeSession(shard, token: token) }
+                    var call = KvCall(.shard(shard), isWrite: false, end: end)
+                    let step: KvCall.Step = self.begin(&call)
+                    _ = try? await self.carryOn(&call, from: step) { _ in .closeSession(shard, token: token) }
                 }
             }
         }
@@ -184,7 +191,10 @@ public final class FlotillaClient: Sendable {
         return try await carryOut(call) { _ in operation }
     }
 
-    func controllerMap() async throws(ClientError) -> ShardMap { try await controller.query().map }
+    func controllerMap() async throws(ClientError) -> ShardMap {
+        try checkCanStart()
+        return try await controller.query().map
+    }
 
     // MARK: - Scans
 
@@ -252,6 +262,13 @@ public final class FlotillaClient: Sendable {
 
     static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
 
+    private func checkCanStart() throws(ClientError) {
+        if isShutDown.load(ordering: .relaxed) {
+            throw ClientError(.failedPrecondition, "the client was shut down; create a new one")
+        }
+        if Task.isCancelled { throw ClientError(.unavailable, "the operation was cancelled before it was sent") }
+    }
+
     private func check(_ key: [UInt8], _ value: [UInt8] = []) throws(ClientError) {
         do throws(KeyspaceError) {
             try Limits.check(key: key)
@@ -274,6 +291,7 @@ public final class FlotillaClient: Sendable {
     func carryOut(
         _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Operation
     ) async throws(ClientError) -> KvResponse.Result {
+        try checkCanStart()
         var call = started
         let step = begin(&call)
         return try await carryOn(&call, from: step, operation)
@@ -380,7 +398,7 @@ public final class FlotillaClient: Sendable {
             var streams = connections[address] ?? Array(repeating: nil, count: max(1, options.streamsPerNode))
             if let stream = streams[place], !stream.isBroken { return stream }
             guard let endpoint = Address(toCall: address) else { return nil }
-            let stream = SessionStream(endpoint)
+            let stream = SessionStream(endpoint, security: options.security)
             streams[place] = stream
             connections[address] = streams
             return stream
@@ -390,6 +408,7 @@ public final class FlotillaClient: Sendable {
     /// The shards of the newest map, or of the present one if the controller doesn't answer: who has a map can do without
     /// it, as for a get.
     private func newestShards() async throws(ClientError) -> [ShardID] {
+        try checkCanStart()
         let end = ClientClock.now + options.deadline
         while true {
             let (hasMap, until, wish) = state.withLock { state in

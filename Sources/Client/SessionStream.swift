@@ -1,5 +1,6 @@
 internal import Bytes
 internal import FlotillaClientCore
+internal import GRPCCore
 internal import Keyspace
 internal import Synchronization
 internal import Wire
@@ -27,15 +28,16 @@ final class SessionStream: StreamSpeaker {
         var queued: [KvRequest] = []
         var sent = 0
         var bell: StreamBell?
+        var rejection: Rejection?
     }
 
     private let state = Mutex(State())
     private let outbox = Outbox<KvRequest>(countMax: 65_536, bytesMax: 256 << 20)
     private let task: Mutex<Task<Void, Never>?>
 
-    init(_ endpoint: Address) {
+    init(_ endpoint: Address, security: ClientSecurity) {
         task = Mutex(nil)
-        let running = Task { [self] in await run(endpoint) }
+        let running = Task { [self] in await run(endpoint, security: security) }
         task.withLock { $0 = running }
     }
 
@@ -62,13 +64,15 @@ final class SessionStream: StreamSpeaker {
         state.withLock { $0.bell }?.ring()
     }
 
-    private func run(_ endpoint: Address) async {
-        await call(CallPath.session, at: endpoint)
+    private func run(_ endpoint: Address, security: ClientSecurity) async {
+        await call(CallPath.session, at: endpoint, security: security.outgoing)
         outbox.close()
         Self.tell(
             state.withLock { state in
                 state.alarm?.cancel()
-                return state.window.failed()
+                let told: [SessionWindow<Waiter>.Told] = state.window.failed()
+                guard let rejection: Rejection = state.rejection else { return told }
+                return told.map { ($0.waiter, .rejected(rejection)) }
             })
     }
 
@@ -136,6 +140,10 @@ final class SessionStream: StreamSpeaker {
         defer { state.sent = end }
         let isAll = state.sent == 0 && end == state.queued.count
         return state.window.taken(isAll ? state.queued : Array(state.queued[state.sent..<end]))
+    }
+
+    func heardAll(_ failure: RPCError?) {
+        state.withLock { $0.rejection = failure.flatMap { Rejection($0, isSession: true) } }
     }
 
     func end() { state.withLock { $0.bell = nil } }

@@ -1,13 +1,20 @@
+internal import FlotillaClientCore
 internal import GRPCCore
 public import Keyspace
 internal import Wire
 
 /// Asks single nodes about themselves and their group's membership.
 public final class StatusClient: Sendable {
-    private let connections = ConnectionPool()
+    let connections: ConnectionPool
     let timeout: Duration
 
-    public init(timeout: Duration = .seconds(3)) { self.timeout = timeout }
+    public convenience init(timeout: Duration = .seconds(3)) { self.init(timeout: timeout, security: .plaintext) }
+
+    /// Connects with TLS and credentials.
+    public init(timeout: Duration = .seconds(3), security: ClientSecurity) {
+        self.timeout = timeout
+        connections = ConnectionPool(security: security.outgoing)
+    }
 
     /// Closes the connections to all other nodes.
     public func keepOnly(_ addresses: some Sequence<String>) {
@@ -30,6 +37,7 @@ public final class StatusClient: Sendable {
                 try await body(connection.client, options)
             }
         } catch {
+            if let rejection: Rejection = Rejection(error) { throw ClientError(.failedPrecondition, rejection.message) }
             if let refusal = KvError(carriedBy: error) {
                 switch refusal.code {
                 case .invalidArgument: throw ClientError(.invalidArgument, refusal.message)

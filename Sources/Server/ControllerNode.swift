@@ -34,7 +34,7 @@ public final class ControllerNode: Sendable {
         self.desk = desk
         let status = StatusService(node: node) { _, _, _ in }
         listener = try await GRPCListener(
-            endpoint,
+            endpoint, tls: options.tls,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
                 ControllerService(node: node, desk: desk, monitor: monitor),

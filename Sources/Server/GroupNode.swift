@@ -27,7 +27,7 @@ public final class GroupNode: Sendable {
         if try NodeDirectory.identity(at: options.directory) == nil {
             for address in try options.addressesToListenOn() { try address.checkIsFree() }
         }
-        let controllers = ControllerLink(options.controllers)
+        let controllers = ControllerLink(options.controllers, security: options.outgoing)
         let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
         let node = try Node(options, log: log) { GroupMachine() }
         self.node = node
@@ -43,7 +43,7 @@ public final class GroupNode: Sendable {
             status.redis = meters?.report
         }
         listener = try await GRPCListener(
-            endpoint,
+            endpoint, tls: options.tls,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
                 KvService(handler: front),

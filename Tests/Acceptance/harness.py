@@ -204,7 +204,7 @@ class Node:
             arguments += ["--controllers", self.cluster.endpoints, *self.cluster.group_options]
             if self.cluster.resp_ports:
                 arguments += ["--resp-port", str(self.resp_port), *self.cluster.resp_options]
-        return arguments
+        return arguments + self.cluster.node_options
 
     @property
     def resp_port(self):
@@ -233,8 +233,9 @@ class Node:
 
 class Cluster:
     def __init__(self, engine="rocksdb", groups=(100, 101), replicas=3, controllers=3, shards=8, retain=10000,
-                 resp=False, server=None):
-        """`server`: another build of the program, for the nodes alone."""
+                 resp=False, server=None, secure=False):
+        """`server`: another build of the program, for the nodes alone.
+        `secure`: nodes require TLS, and `cli` uses the certificate of the user admin."""
         self.server = server
         self.path = tempfile.mkdtemp(prefix="flotilla-accept-")
         self.shards, self.retain = shards, retain
@@ -250,6 +251,28 @@ class Cluster:
         self.nodes = [
             Node(self, gid, number, MIXED[number % 3] if engine == "mixed" else engine)
             for gid in self.addresses for number in range(len(self.addresses[gid]))]
+        self.certs = os.path.join(self.path, "certs")
+        self.node_options, self.client_environment = [], {}
+        if secure:
+            self.create_certificates()
+            self.node_options = ["--certs-dir", self.certs]
+            self.client_environment = {"FLOTILLA_CERTS_DIR": self.certs}
+
+    def create_certificates(self):
+        self.run("cert", "create-ca", "--certs-dir", self.certs)
+        self.run("cert", "create-node", "127.0.0.1", "localhost", "--certs-dir", self.certs)
+        self.client_certificate("admin")
+
+    def client_certificate(self, user):
+        """The paths of a user's certificate and key, which are created on first use."""
+        stem = os.path.join(self.certs, f"client.{user}")
+        if not os.path.exists(stem + ".crt"):
+            self.run("cert", "create-client", user, "--certs-dir", self.certs)
+        return stem + ".crt", stem + ".key"
+
+    def environment(self, overrides=None):
+        """For a client process. An empty value unsets a FLOTILLA_* variable."""
+        return {**os.environ, "FLOTILLA_ENDPOINTS": self.endpoints, **self.client_environment, **(overrides or {})}
 
     def __enter__(self):
         return self
@@ -308,14 +331,14 @@ class Cluster:
         config = self.query()
         return not config["moves"] and all(config["shards"])
 
-    def cli(self, *arguments, stdin=None, timeout=60):
+    def cli(self, *arguments, stdin=None, timeout=60, env=None):
         done = subprocess.run(
             [PROGRAM, *arguments], input=stdin, capture_output=True, timeout=timeout,
-            env=dict(os.environ, FLOTILLA_ENDPOINTS=self.endpoints))
+            env=self.environment(env))
         return done.returncode, done.stdout, done.stderr.decode(errors="replace")
 
-    def run(self, *arguments, stdin=None, timeout=60):
-        code, out, err = self.cli(*arguments, stdin=stdin, timeout=timeout)
+    def run(self, *arguments, stdin=None, timeout=60, env=None):
+        code, out, err = self.cli(*arguments, stdin=stdin, timeout=timeout, env=env)
         require(code == 0, f"flotilla {' '.join(arguments)}: exit {code}: {err.strip()[:300]}")
         return out
 
@@ -386,7 +409,7 @@ class Writers:
             process = subprocess.Popen(
                 [PROGRAM, "kv", "batch", "--in-order", "--timeout", "60"], stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
-                env=dict(os.environ, FLOTILLA_ENDPOINTS=self.cluster.endpoints))
+                env=self.cluster.environment())
             self.processes.append(process)
         import threading
         self.stopping = threading.Event()

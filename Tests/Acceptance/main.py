@@ -32,6 +32,7 @@ import redis_pipeline_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401
+import tls_checks  # noqa: F401
 import upgrade_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401

@@ -62,6 +62,24 @@ import Testing
 
     private let written = AskOutcome.answered(KvResponse(id: 0, .written(.put)))
 
+    // MARK: - Security
+
+    @Test(arguments: [false, true]) func aDenialEndsTheCall(mayHaveRun: Bool) throws {
+        var run = Run(isWrite: true)
+        _ = try run.begin()
+        let step = run.heard(.rejected(.denied("no", mayHaveRun: mayHaveRun)))
+        #expect(code(step) == (mayHaveRun ? .outcomeUnknown : .failedPrecondition))
+    }
+
+    @Test(arguments: [false, true]) func aFailedHandshakeEndsTheCallUnlessOthersRespond(respond: Bool) throws {
+        var run = Run(isWrite: true)
+        _ = try run.begin()
+        _ = try run.goOn(run.heard(.rejected(.handshake("expired"))))
+        _ = try run.goOn(run.heard(.notSent))
+        _ = respond ? run.refused(.noLeader) : run.heard(.notSent)
+        #expect(code(run.call.woken(&run.state, now: .seconds(1))) == (respond ? nil : .failedPrecondition))
+    }
+
     // MARK: - Whom to ask
 
     @Test func whoAnsweredIsAskedByTheNextOperation() throws {

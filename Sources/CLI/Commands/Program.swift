@@ -3,6 +3,7 @@ import Client
 import Engines
 import FlotillaCommandSupport
 import FlotillaServer
+import FlotillaTLS
 import Glibc
 
 /// One program under several names: `flotilla` with its verbs, and eRaft's programs, which are links to it.
@@ -58,7 +59,7 @@ package enum Program {
     /// What a command that was thrown out of says, and its exit code (docs/reference/exit-codes.md).
     private static func end(_ error: any Error, _ arguments: [String]) -> Int32 {
         switch error {
-        case is OutputFailure, is InputFailure:
+        case is OutputFailure, is InputFailure, is TLSError:
             note("flotilla: \(error)")
             return Exit.failed.rawValue
         case let error as ClientError:
@@ -109,6 +110,6 @@ package struct Flotilla: AsyncParsableCommand {
         version: versionText,
         subcommands: [
             KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
-            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self,
+            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, CertCommand.self,
         ])
 }

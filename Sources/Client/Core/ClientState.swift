@@ -63,6 +63,7 @@ package enum AskOutcome: Sendable, Equatable {
     case notSent
     /// It left, or may have left; no answer came. It may be executed, now or later.
     case lost
+    case rejected(Rejection)
 }
 
 /// How long an answer is waited for.

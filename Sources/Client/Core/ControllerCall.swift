@@ -35,6 +35,7 @@ package struct ControllerCall: Sendable {
     private let joinDeadline: Duration?
     private let patience: Duration
     private var chase = LeaderChase()
+    private var handshakes: HandshakeFailures = HandshakeFailures()
     private var asked = ""
     /// An attempt had no answer, and may have changed something.
     private var mayHaveRun = false
@@ -88,6 +89,7 @@ package struct ControllerCall: Sendable {
 
     package mutating func refused(_ error: KvError, _ state: inout ControllerState, now: Duration) -> Step {
         last = error.message
+        handshakes.responded(leader: error.leader)
         switch error.code {
         case .invalidArgument: return refusedForGood(.invalidArgument)
         case .notFound: return refusedForGood(.notFound)
@@ -130,12 +132,23 @@ package struct ControllerCall: Sendable {
         return denied(hint: nil, &state, now)
     }
 
+    package mutating func rejected(_ rejection: Rejection, _ state: inout ControllerState, now: Duration) -> Step {
+        (last, busy) = (rejection.message, nil)
+        guard case .handshake = rejection else { return refusedForGood(.failedPrecondition) }
+        handshakes.failed(at: asked, last)
+        return denied(hint: nil, &state, now)
+    }
+
     // MARK: - Steps
 
     private mutating func proceed(_ state: inout ControllerState, _ now: Duration) -> Step {
         guard now < end, !endpoints.isEmpty else { return giveUp() }
         var found = chase.next(of: endpoints, leader: state.leader, turn: &state.turn)
         if found == nil {
+            if let message: String = handshakes.endRound() {
+                last = message
+                return refusedForGood(.failedPrecondition)
+            }
             chase.startRound()
             found = chase.next(of: endpoints, leader: state.leader, turn: &state.turn)
         }

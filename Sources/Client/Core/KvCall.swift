@@ -62,6 +62,7 @@ package struct KvCall: Sendable {
     private var wallAtStart: UInt64 = 0
     private var start: Duration = .zero
     private var chase = LeaderChase()
+    private var handshakes: HandshakeFailures = HandshakeFailures()
     private var write: SessionTable.Write?
     private var renewals = 0
     /// Attempts without a result, in this session.
@@ -122,6 +123,12 @@ package struct KvCall: Sendable {
             mayHaveRun = true
             reason = "\(ask.address) doesn't answer"
         case .notSent: reason = "\(ask.address) can't be reached"
+        case .rejected(.denied(let message, let wasAccepted)):
+            if wasAccepted { mayHaveRun = true }
+            return refusedForGood(.failedPrecondition, message, &state)
+        case .rejected(.handshake(let message)):
+            reason = message
+            handshakes.failed(at: ask.address, message)
         }
         denies(ask, hint: "", &state)
         let isLong = silentSince.map { now >= $0 + Self.silencePerMap } ?? false
@@ -185,9 +192,13 @@ package struct KvCall: Sendable {
                 return .openSession
             }
         }
+        let round: Int = chase.rounds
         guard let group = state.routes.group(of: shard), let address = node(of: group, &state) else {
             reason = "no group serves the key's shard yet; join one with `controller join`"
             return again(after: Self.withoutGroup, mapBeyond: .some(nil), &state, now)
+        }
+        if chase.rounds > round, let message: String = handshakes.endRound() {
+            return refusedForGood(.failedPrecondition, message, &state)
         }
         let ask = Ask(
             address: address, group: group, config: state.routes.number, cluster: state.routes.cluster,
@@ -209,6 +220,7 @@ package struct KvCall: Sendable {
         _ error: KvError, by ask: Ask, _ state: inout ClientState, _ now: Duration
     ) -> Step {
         reason = error.message
+        handshakes.responded(leader: error.leader)
         let wish = min(Self.retryAfterMax, .milliseconds(Int64(error.retryAfterMilliseconds)))
         switch error.code {
         case .invalidArgument: return refusedForGood(.invalidArgument, error.message, &state)

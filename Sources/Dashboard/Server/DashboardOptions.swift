@@ -1,3 +1,5 @@
+internal import Client
+package import FlotillaTLS
 public import Keyspace
 
 /// What a dashboard is told when it starts.
@@ -11,6 +13,10 @@ public struct DashboardOptions: Sendable {
     public var allowActions: Bool
     /// Names, besides addresses and this machine's own name, under which browsers may ask.
     public var hosts: [String]
+    /// Serves HTTPS, and connects to the cluster with the same certificate; `nil`: plaintext.
+    package var tls: ServerTLS?
+
+    var security: ClientSecurity { ClientSecurity(OutgoingSecurity(tls?.certificates)) }
 
     public init(
         listen: Address, controllers: [String], interval: Duration = .seconds(5), allowActions: Bool = false,

@@ -21,7 +21,7 @@ public final class DashboardServer: Sendable {
 
     /// Binds, and begins to look. Throws `ListenError`.
     public init(_ options: DashboardOptions, version: String, log: Logger) async throws {
-        let observer = Observer(options.controllers)
+        let observer = Observer(options.controllers, security: options.security)
         let updates = Broadcast()
         let view = ClusterView(
             DashboardSettings(
@@ -31,7 +31,7 @@ public final class DashboardServer: Sendable {
             observer: observer, view: view, updates: updates, allowActions: options.allowActions,
             requests: RequestGuard(hosts: options.hosts + [ProcessInfo.processInfo.hostName]))
         listener = try await HTTPListener(
-            options.listen, connectionsMax: DescriptorBudget.httpAlone(limit: OpenFiles.raise()),
+            options.listen, tls: options.tls, connectionsMax: DescriptorBudget.httpAlone(limit: OpenFiles.raise()),
             refuse: Routes.refusal
         ) { await routes.answer($0) }
         self.updates = updates

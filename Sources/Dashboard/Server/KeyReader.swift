@@ -15,9 +15,10 @@ struct KeyReader: Sendable {
     private let client: FlotillaClient
     private let view: ClusterView
 
-    init(controllers: [String], view: ClusterView) {
+    init(controllers: [String], security: ClientSecurity, view: ClusterView) {
         var options = FlotillaClient.Options()
         options.deadline = .seconds(5)
+        options.security = security
         client = FlotillaClient(endpoints: controllers, options: options)
         self.view = view
     }

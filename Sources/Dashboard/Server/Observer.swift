@@ -15,16 +15,19 @@ final class Observer: Sendable {
 
     let controllers: [String]
     let controller: ControllerClient
-    let status = StatusClient(timeout: patience)
+    let status: StatusClient
+    let security: ClientSecurity
     /// Where the controller's members say that they are.
     private let known: Mutex<[String]>
     private let began = ContinuousClock.now
     private let lastConfig = Mutex<HeldMap?>(nil)
     private let silent = Mutex<Set<String>>([])
 
-    init(_ controllers: [String]) {
+    init(_ controllers: [String], security: ClientSecurity) {
         self.controllers = controllers
-        controller = ControllerClient(endpoints: controllers, deadline: Self.patience)
+        controller = ControllerClient(endpoints: controllers, deadline: Self.patience, security: security)
+        status = StatusClient(timeout: Self.patience, security: security)
+        self.security = security
         known = Mutex(controllers)
     }
 

@@ -26,7 +26,7 @@ struct Routes: Sendable {
         self.updates = updates
         self.allowActions = allowActions
         self.requests = requests
-        keys = KeyReader(controllers: observer.controllers, view: view)
+        keys = KeyReader(controllers: observer.controllers, security: observer.security, view: view)
     }
 
     func answer(_ question: HTTPQuestion) async -> HTTPAnswer {

@@ -1,4 +1,6 @@
 internal import FlotillaAdmission
+internal import FlotillaTLS
+internal import Keyspace
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
@@ -64,18 +66,20 @@ struct HTTPDesk: Sendable {
         }
         // The codec reads nothing more after a wish for another protocol.
         let isLast = !head.isKeepAlive || head.headers.contains(name: "upgrade") || head.method == .CONNECT
-        try await send(await answer(head, body), to: head, isLast: isLast, answers, channel)
+        try await send(await answer(head, body, channel), to: head, isLast: isLast, answers, channel)
         return !isLast
     }
 
-    private func answer(_ head: HTTPRequestHead, _ body: [UInt8]) async -> HTTPAnswer {
+    private func answer(_ head: HTTPRequestHead, _ body: [UInt8], _ channel: any Channel) async -> HTTPAnswer {
         guard head.headers["host"].count <= 1 else { return refuse(400, "the request names more than one host") }
         var headers: [String: String] = [:]
         for (name, value) in head.headers { headers[name.lowercased()] = value }
         let method = head.method == .HEAD ? "GET" : head.method.rawValue
-        guard let question = HTTPQuestion(method: method, target: head.uri, headers: headers, body: body) else {
+        guard var question = HTTPQuestion(method: method, target: head.uri, headers: headers, body: body) else {
             return refuse(400, "the URL can't be decoded")
         }
+        question.identity = (try? await channel.eventLoop.submit { channel.connectionIdentity }.get()) ?? .anonymous
+        question.remoteHost = channel.remoteAddress?.ipAddress ?? ""
         return await handler(question)
     }
 

@@ -1,10 +1,11 @@
-public import FlotillaAdmission
+package import FlotillaAdmission
+package import FlotillaTLS
 public import Keyspace
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 
-/// An HTTP/1.1 server on one address. Whoever needs TLS puts a proxy before it.
+/// An HTTP/1.1 server on one address.
 public final class HTTPListener: Sendable {
     public typealias Handler = @Sendable (HTTPQuestion) async -> HTTPAnswer
 
@@ -25,8 +26,9 @@ public final class HTTPListener: Sendable {
     ///   - connectionsMax: how many there are at once; browsers take six each.
     ///   - memory: what the process may hold; long answers are counted in it, and refused with 503 while it is taken.
     ///   - refuse: the answer to what is no proper request, with its status and reason.
-    public init(
-        _ endpoint: Address, connectionsMax: Int = DescriptorBudget.httpMax, memory: MemoryLedger? = nil,
+    package init(
+        _ endpoint: Address, tls: ServerTLS? = nil, connectionsMax: Int = DescriptorBudget.httpMax,
+        memory: MemoryLedger? = nil,
         refuse: @escaping @Sendable (_ status: Int, _ reason: String) -> HTTPAnswer = { .text($0, $1 + "\n") },
         handler: @escaping Handler
     ) async throws {
@@ -41,6 +43,7 @@ public final class HTTPListener: Sendable {
             ) { channel in
                 // A client may end its side before it has its answer.
                 channel.setOption(.allowRemoteHalfClosure, value: true).flatMapThrowing {
+                    try tls?.secure(channel, for: .http)
                     var limits = NIOHTTPDecoderLimitConfiguration()
                     limits.maxHeaderFieldSize = Self.headerFieldBytesMax
                     limits.maxHeaderListSize = Self.headerBytesMax

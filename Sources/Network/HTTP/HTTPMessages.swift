@@ -1,3 +1,5 @@
+package import Keyspace
+
 /// What a client asks. A value, so that whoever answers can be tested without a socket.
 public struct HTTPQuestion: Sendable {
     /// In capitals.
@@ -8,6 +10,9 @@ public struct HTTPQuestion: Sendable {
     /// Names in lower case.
     public var headers: [String: String]
     public var body: [UInt8]
+    package var identity: ConnectionIdentity = .plaintext
+    /// The client's IP address.
+    package var remoteHost: String = ""
 
     public init(
         _ method: String, _ path: String, query: [(name: String, value: String)] = [],

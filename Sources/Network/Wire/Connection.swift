@@ -1,3 +1,4 @@
+package import FlotillaTLS
 public import GRPCCore
 public import Keyspace
 internal import Synchronization
@@ -21,8 +22,11 @@ public final class Connection: Sendable {
     private let transport: Transport
     private let runner: Task<Void, Never>
 
-    public init(_ endpoint: Address) {
-        transport = EndpointTransport(endpoint)
+    /// Connects in plaintext.
+    public convenience init(_ endpoint: Address) { self.init(endpoint, security: .plaintext) }
+
+    package init(_ endpoint: Address, security: OutgoingSecurity) {
+        transport = EndpointTransport(endpoint, security: security)
         let client = GRPCClient(transport: transport)
         self.client = client
         runner = Task { try? await client.runConnections() }
@@ -39,12 +43,16 @@ public final class Connection: Sendable {
 /// One connection for each endpoint, shared.
 public final class ConnectionPool: Sendable {
     private let connections = Mutex<[Address: Connection]>([:])
+    package let security: OutgoingSecurity
 
-    public init() {}
+    /// Connects in plaintext.
+    public convenience init() { self.init(security: .plaintext) }
+
+    package init(security: OutgoingSecurity) { self.security = security }
 
     public func connection(to endpoint: Address) -> Connection {
         if let found = connections.withLock({ $0[endpoint] }) { return found }
-        let made = Connection(endpoint)
+        let made = Connection(endpoint, security: security)
         return connections.withLock { connections in
             if let found = connections[endpoint] { return found }
             connections[endpoint] = made

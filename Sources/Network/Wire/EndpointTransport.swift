@@ -1,3 +1,4 @@
+internal import FlotillaTLS
 public import GRPCCore
 internal import Keyspace
 internal import NIOCore
@@ -24,13 +25,14 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
     }
 
     private let endpoint: Address
+    private let security: OutgoingSecurity
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
     private let life = AsyncStream<Never>.makeStream()
     private var phase = Phase.idle
     private var attempts: UInt64 = 0
     private var waiting: [(call: OutgoingCall, head: HPACKHeaders)] = []
 
-    init(_ endpoint: Address) { self.endpoint = endpoint }
+    init(_ endpoint: Address, security: OutgoingSecurity) { (self.endpoint, self.security) = (endpoint, security) }
 
     // MARK: - What gRPC asks of it
 
@@ -59,14 +61,20 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
     ) async throws -> Result {
         try Task.checkCancellation()
         let call = OutgoingCall { [self] call, metadata in
-            let head = HPACKHeaders.request("/" + descriptor.fullyQualifiedMethod, at: endpoint).adding(metadata)
+            let head = HPACKHeaders.request("/" + descriptor.fullyQualifiedMethod, at: endpoint, security).adding(
+                metadata)
             loop.execute { self.begin(call, head) }
         }
         defer { call.cancel() }
         let stream = RPCStream(
             descriptor: descriptor, inbound: Inbound(wrapping: OutgoingCall.Answers(call: call)),
             outbound: Outbound(wrapping: call))
-        return try await body(stream, ClientContext(descriptor: descriptor, remotePeer: "", localPeer: ""))
+        do {
+            return try await body(stream, ClientContext(descriptor: descriptor, remotePeer: "", localPeer: ""))
+        } catch let error as RPCError where error.isDenial {
+            security.log?.connectionFailed("\(endpoint) refused this node: \(error.message.debugDescription)")
+            throw error
+        }
     }
 
     // MARK: - On the event loop
@@ -93,13 +101,16 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
         attempts += 1
         let attempt = attempts
         phase = .connecting(attempt: attempt)
-        let connecting = StreamConnection.dial(endpoint, on: loop, windowBytes: Self.windowBytes) {
+        let connecting = StreamConnection.dial(endpoint, security, on: loop, windowBytes: Self.windowBytes) {
             [weak self] connection in
             guard let self, case .connecting(attempt) = phase else { return connection.leave() }
             enter(.open(connection))
         }
-        connecting.flatMap { $0.closeFuture }.whenComplete { [weak self] result in
+        connecting.flatMap { $0.closed }.whenComplete { [weak self] result in
             guard let self, case .connecting(attempt) = phase else { return }
+            if case .success(let failure?) = result {
+                return enter(.failed(RPCError(handshake: failure), until: loop.now + Self.rest))
+            }
             let reason = if case .failure(let error) = result { "\(error)" } else { "it doesn't answer in HTTP/2" }
             let error = RPCError(code: .unavailable, message: "can't connect to \(endpoint): \(reason)")
             enter(.failed(error, until: loop.now + Self.rest))

@@ -4,7 +4,7 @@ package import Keyspace
 /// Whether a node still answers while something long is expected of it. A process that is paused, or a machine that is
 /// cut off, keeps its connections open and says nothing: to wait for it would hold up a shard that others could serve.
 package struct Liveness: Sendable {
-    private let connections: ConnectionPool
+    package let connections: ConnectionPool
 
     package init(connections: ConnectionPool) { self.connections = connections }
 

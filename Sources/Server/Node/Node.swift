@@ -24,8 +24,8 @@ final class Node<Machine: StateMachine>: Sendable {
     private let state: Mutex<State>
     /// Addresses of peers that the membership doesn't name (yet): whom a new member answers.
     private let learned = Mutex<[ReplicaID: String]>([:])
-    let calls = PeerCalls()
-    let consistencyCalls: ConsistencyCalls = ConsistencyCalls()
+    let calls: PeerCalls
+    let consistencyCalls: ConsistencyCalls
     let pacer: TransferPacer
     let exports: ExportDesk
     let space: SpaceGuard
@@ -111,7 +111,9 @@ final class Node<Machine: StateMachine>: Sendable {
         self.log = log
         alarms = NodeAlarms(log: log)
         integrity = try ReplicaIntegrity(engine, layout, alarms: alarms)
-        links = PeerLinks(gid: options.gid, ownAddress: options.address, log: log)
+        calls = PeerCalls(security: options.outgoing)
+        consistencyCalls = ConsistencyCalls(security: options.outgoing)
+        links = PeerLinks(gid: options.gid, ownAddress: options.address, security: options.outgoing, log: log)
         let space = SpaceGuard(directory, engine, log: log)
         self.space = space
         let metrics = NodeMetrics()

@@ -1,6 +1,7 @@
 public import Engines
 internal import FlotillaAdmission
 internal import FlotillaSharding
+package import FlotillaTLS
 public import Keyspace
 internal import RaftLog
 
@@ -18,6 +19,11 @@ public struct ServeOptions: Sendable {
     public var engine: EngineKind
     /// Where to listen; `nil`: the node's own address in `cluster`.
     public var listen: String?
+    /// Applies to all of the node's ports; `nil`: plaintext.
+    package var tls: ServerTLS?
+    package var securityLog: SecurityLog?
+    /// Whether TLS clients without an identity are served while authentication is off.
+    package var allowsAnonymous: Bool = false
     /// Shards of a new cluster (controller only).
     public var shardCount: Int
     public var retainedEntries: UInt64

@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTLS
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -14,7 +15,9 @@ struct ConsistencyCalls: Sendable {
     private static let scanTimeout: Duration = .seconds(3_600)
     private static let writeTimeout: Duration = .seconds(3)
 
-    private let connections: ConnectionPool = ConnectionPool()
+    private let connections: ConnectionPool
+
+    init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     /// Returns the entry's log index.
     func checkpoint(

@@ -1,5 +1,6 @@
 internal import FlotillaClientCore
 internal import FlotillaSharding
+internal import FlotillaTLS
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -9,10 +10,13 @@ internal import Wire
 /// A group node's line to the controller.
 final class ControllerLink: Sendable {
     private let places: Mutex<ControllerPlaces>
-    private let caller = LeaderCaller(connections: ConnectionPool())
+    private let caller: LeaderCaller
     private let leader = Mutex<String?>(nil)
 
-    init(_ addresses: [String]) { places = Mutex(ControllerPlaces(addresses)) }
+    init(_ addresses: [String], security: OutgoingSecurity) {
+        places = Mutex(ControllerPlaces(addresses))
+        caller = LeaderCaller(connections: ConnectionPool(security: security))
+    }
 
     private var addresses: [String] { places.withLock { $0.addresses } }
 

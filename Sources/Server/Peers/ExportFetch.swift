@@ -203,7 +203,7 @@ final class ExportFetch: Sendable {
         guard let endpoint = Address(toCall: address) else { throw MoveObstacle(text: "\(address) is not an address") }
         let connection = state.withLock { state -> Connection in
             if let known = state.connections[address] { return known }
-            let made = Connection(endpoint)
+            let made = Connection(endpoint, security: liveness.connections.security)
             state.connections[address] = made
             return made
         }

@@ -1,6 +1,7 @@
 internal import Bytes
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTLS
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -35,8 +36,10 @@ struct PeerCalls: Sendable {
     private static let sourceTimeout: Duration = .seconds(600)
     private static let handOverTimeout: Duration = .seconds(1)
 
-    private let connections = ConnectionPool()
+    private let connections: ConnectionPool
     var liveness: Liveness { Liveness(connections: connections) }
+
+    init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     private func peer(at address: String) throws -> Flotilla_V1_Peer.Client<Connection.Transport> {
         guard let endpoint = Address(toCall: address) else {
@@ -79,7 +82,7 @@ struct PeerCalls: Sendable {
     ) async throws -> String? {
         guard let endpoint = Address(toCall: member.address) else { return "\(member.address) is not an address" }
         // A connection of its own, so that heartbeats never wait behind it.
-        let connection = Connection(endpoint)
+        let connection = Connection(endpoint, security: connections.security)
         var request = Flotilla_V1_TakeSnapshotRequest()
         request.clusterID = Data(clusterID)
         request.gid = gid.rawValue

@@ -1,4 +1,5 @@
 internal import Bytes
+internal import FlotillaTLS
 internal import Keyspace
 internal import Logging
 internal import RaftLog
@@ -22,14 +23,16 @@ final class PeerLinks: Sendable {
 
     private let gid: GroupID
     private let ownAddress: String
+    private let security: OutgoingSecurity
     private let log: Logger
     private let clusterID = Mutex<[UInt8]>([])
     private let links = Mutex<[String: Link]>([:])
     private let lost = Mutex<(@Sendable (String) -> Void)?>(nil)
 
-    init(gid: GroupID, ownAddress: String, log: Logger) {
+    init(gid: GroupID, ownAddress: String, security: OutgoingSecurity, log: Logger) {
         self.gid = gid
         self.ownAddress = ownAddress
+        self.security = security
         self.log = log
     }
 
@@ -62,7 +65,7 @@ final class PeerLinks: Sendable {
         while !Task.isCancelled {
             let start = ContinuousClock.now
             // Whatever ends it, it is tried again.
-            await speaker.call(CallPath.raft, at: endpoint)
+            await speaker.call(CallPath.raft, at: endpoint, security: security)
             // A stream that has lasted is opened anew at once, so that a leader can say that it lives.
             pause = ContinuousClock.now - start > .seconds(1) ? Self.pauseMin : min(Self.pauseMax, pause * 2)
             try? await Task.sleep(for: .milliseconds(pause))

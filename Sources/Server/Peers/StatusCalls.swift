@@ -1,3 +1,4 @@
+internal import FlotillaTLS
 internal import GRPCCore
 internal import Keyspace
 internal import Wire
@@ -5,7 +6,9 @@ internal import Wire
 /// Asks other nodes how they are.
 struct StatusCalls: Sendable {
     private static let timeout: Duration = .seconds(1)
-    private let connections = ConnectionPool()
+    private let connections: ConnectionPool
+
+    init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     /// `nil`: it doesn't answer.
     func status(of address: String) async -> NodeStatus? {

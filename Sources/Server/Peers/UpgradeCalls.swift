@@ -1,4 +1,5 @@
 internal import FlotillaSharding
+internal import FlotillaTLS
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -10,7 +11,9 @@ struct UpgradeCalls: Sendable {
     /// Covers two fsyncs.
     private static let prepareTimeout: Duration = .seconds(5)
     private static let readTimeout: Duration = .seconds(1)
-    private let connections: ConnectionPool = ConnectionPool()
+    private let connections: ConnectionPool
+
+    init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     private func client(_ address: String) -> Flotilla_V1_Upgrade.Client<Connection.Transport>? {
         Address(toCall: address).map { Flotilla_V1_Upgrade.Client(wrapping: connections.connection(to: $0).client) }

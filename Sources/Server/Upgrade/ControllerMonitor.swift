@@ -25,10 +25,13 @@ final class ControllerMonitor: Sendable {
     }
 
     private let node: Node<ControllerMachine>
-    private let calls: UpgradeCalls = UpgradeCalls()
+    private let calls: UpgradeCalls
     private let state: Mutex<State> = Mutex(State())
 
-    init(node: Node<ControllerMachine>) { self.node = node }
+    init(node: Node<ControllerMachine>) {
+        self.node = node
+        calls = UpgradeCalls(security: node.options.outgoing)
+    }
 
     /// Why the map must be neither changed nor acted on; `nil` if it may.
     var holdReason: String? {

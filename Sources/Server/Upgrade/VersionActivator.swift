@@ -7,7 +7,12 @@ internal import RaftLog
 /// Raises the active version of one Raft group, on its leader.
 struct VersionActivator<Machine: StateMachine>: Sendable {
     let node: Node<Machine>
-    let calls: UpgradeCalls = UpgradeCalls()
+    let calls: UpgradeCalls
+
+    init(node: Node<Machine>) {
+        self.node = node
+        calls = UpgradeCalls(security: node.options.outgoing)
+    }
 
     /// Prepares every member's directory, then commits the activation.
     private func activate(_ version: ClusterVersion, command: (VersionActivation) -> [UInt8]) async throws {

@@ -415,7 +415,7 @@ extension World {
             case .failed(let error): "\(error.code): \(error.message)"
             case .value, .written, .transacted, .page, .sessions: "the answer"
             }
-        case .notSent: "a connection failure"
+        case .notSent, .rejected: "a connection failure"
         case .lost: "nothing"
         }
     }

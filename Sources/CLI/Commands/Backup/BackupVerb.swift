@@ -55,7 +55,8 @@ struct BackupVerb: AsyncParsableCommand {
         func run() async throws {
             if let controllers {
                 let backup = LiveBackup(
-                    controllers: commaList(controllers), out: out, since: since, rate: try live.transferRate,
+                    controllers: commaList(controllers), security: live.credentials.security, out: out, since: since,
+                    rate: try live.transferRate,
                     moveWait: .seconds(min(Double(moveTimeout), ArgumentLimits.waitSecondsMax)), asJSON: format == .json
                 )
                 return try await interruptible { try await backup.run() }

@@ -18,6 +18,7 @@ import Synchronization
 /// was never lost: a backup during which a move could have begun is not sealed (decision 0019).
 struct LiveBackup: Sendable {
     var controllers: [String]
+    var security: ClientSecurity
     var out: String
     var since: String?
     var rate: TransferRate
@@ -32,7 +33,7 @@ struct LiveBackup: Sendable {
     func run() async throws {
         do {
             try UnfinishedOutput.checkIsFree(out)
-            let client = ControllerClient(endpoints: controllers)
+            let client = ControllerClient(endpoints: controllers, security: security)
             let clusterID = try await client.query().map.clusterID
             let clusterId = BytesText.hex(clusterID)
             let earlier = try since.map { (path) throws(EngineError) in try EarlierArchive(path, clusterId: clusterId) }
@@ -126,7 +127,7 @@ struct LiveBackup: Sendable {
         _ gid: GroupID, _ addresses: [String], to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves
     ) async throws {
         try hold.check()
-        let client = ExportClient()
+        let client = ExportClient(security: security)
         let copy = try await client.openFromLeader(addresses, gid: gid, clusterID: clusterID)
         do { try await save.add(copy, from: client) } catch {
             guard error is ClientError || error is ExportLost else { throw error }

@@ -70,6 +70,7 @@ func uncancelled(_ body: @escaping @Sendable () async -> Void) async { await Tas
 struct LiveOptions: ParsableArguments {
     @Option(help: "Rate limit per second, such as 10MiB, 512KiB or a byte count (default: unlimited).")
     var rate: String?
+    @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
     var transferRate: TransferRate {
         get throws {
@@ -126,11 +127,11 @@ func noteLive(_ error: any Error) -> any Error {
 /// One group, from the node that was named.
 enum LiveSave {
     static func run(
-        _ endpoint: String, out: String, gid: GroupID?, rate: TransferRate, asJSON: Bool
+        _ endpoint: String, security: ClientSecurity, out: String, gid: GroupID?, rate: TransferRate, asJSON: Bool
     ) async throws {
         do {
             try UnfinishedOutput.checkIsFree(out)
-            let status = try await StatusClient().node(endpoint)
+            let status = try await StatusClient(security: security).node(endpoint)
             if let gid, gid != status.gid {
                 throw ClientError(
                     .notFound,
@@ -143,7 +144,7 @@ enum LiveSave {
                 let why = status.obstacle?.sentence ?? "it is starting"
                 throw ClientError(.unavailable, "the node at \(endpoint) refused the export: \(why)")
             }
-            let client = ExportClient()
+            let client = ExportClient(security: security)
             let copy = try await client.open(
                 at: endpoint, gid: status.gid, clusterID: status.clusterID)
             let save = try SaveLive(

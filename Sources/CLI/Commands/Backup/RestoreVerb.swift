@@ -13,8 +13,9 @@ struct RestoreVerb: AsyncParsableCommand {
         commandName: "restore", abstract: RestoreOptions.abstract, discussion: RestoreOptions.discussion)
 
     @OptionGroup var options: RestoreOptions
+    @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
-    func run() async throws { try await options.run { LiveCluster(endpoints: $0) } }
+    func run() async throws { try await options.run { LiveCluster(endpoints: $0, security: credentials.security) } }
 }
 
 /// A cluster that keys are put into, through its controllers' map.
@@ -32,14 +33,15 @@ private struct LiveCluster: KeyDestination {
 
     private static let sessionLifetime: Duration = .seconds(60)
 
-    init(endpoints: [String]) {
+    init(endpoints: [String], security: ClientSecurity) {
         var options = FlotillaClient.Options()
         options.deadline = Self.deadline
+        options.security = security
         options.attemptPatience = Self.attemptPatience
         // A run that ends, however it ends, leaves nothing for long.
         options.sessionLifetime = Self.sessionLifetime
         client = FlotillaClient(endpoints: endpoints, options: options)
-        controller = ControllerClient(endpoints: endpoints, deadline: Self.controllerDeadline)
+        controller = ControllerClient(endpoints: endpoints, deadline: Self.controllerDeadline, security: security)
     }
 
     func clusterID() async throws(DestinationError) -> String {

@@ -45,7 +45,8 @@ struct SnapshotVerb: AsyncParsableCommand {
             if let endpoint {
                 let (out, gid, rate, asJSON) = (out, group, try live.transferRate, format == .json)
                 return try await interruptible {
-                    try await LiveSave.run(endpoint, out: out, gid: gid, rate: rate, asJSON: asJSON)
+                    try await LiveSave.run(
+                        endpoint, security: live.credentials.security, out: out, gid: gid, rate: rate, asJSON: asJSON)
                 }
             }
             guard let from else { return }

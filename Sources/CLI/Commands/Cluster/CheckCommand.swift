@@ -31,7 +31,7 @@ struct CheckCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: StatusClient = StatusClient()
+        let client: StatusClient = cluster.makeStatusClient()
         let survey: ClusterSurvey = try await ClusterSurvey(cluster, client)
         let groups: [GroupID] = Set(survey.upgrade.nodes.map(\.gid)).filter { $0 == gid ?? $0 }.sorted()
         if let gid, groups.isEmpty {

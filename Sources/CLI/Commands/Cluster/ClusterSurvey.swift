@@ -17,7 +17,7 @@ struct ClusterSurvey {
         var nodes: [UpgradeSurvey.Node] = []
         var statuses: [String: NodeStatus] = [:]
         for (gid, addresses) in groups.sorted(by: { $0.key < $1.key }) {
-            for member in await Self.members(of: gid, at: addresses, clusterID: map.clusterID) {
+            for member in await Self.members(of: gid, at: addresses, clusterID: map.clusterID, cluster) {
                 var node: UpgradeSurvey.Node = UpgradeSurvey.Node(gid: gid, address: member.address, versions: nil)
                 if let status = member.status {
                     node.versions = try? await client.versions(of: status, at: node.address)
@@ -32,9 +32,11 @@ struct ClusterSurvey {
     }
 
     /// The group's own membership counts: the shard map and `--endpoints` may be incomplete or out of date.
-    private static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8]) async -> [AskedNode] {
+    private static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8], _ cluster: ClusterOptions)
+        async -> [AskedNode]
+    {
         func query(_ addresses: [String]) async -> [AskedNode] {
-            await nodeStatuses(addresses, gid: gid).map { node in
+            await cluster.nodeStatuses(addresses, gid: gid).map { node in
                 var node: AskedNode = node
                 if node.status?.gid != gid || node.status?.clusterID != clusterID { node.status = nil }
                 return node

@@ -27,11 +27,12 @@ struct ControllerVerb: AsyncParsableCommand {
         func validate() throws { try require("--shards", shards, in: ArgumentLimits.shards) }
 
         func run() async throws {
-            let options = ServeOptions(
+            var options = ServeOptions(
                 id: serve.id, gid: .controller, cluster: serve.addresses, controllers: [], directory: serve.db,
                 engine: serve.engine, listen: serve.listen, shardCount: shards, retainedEntries: serve.retain,
                 httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
+            try serve.secure(&options)
             try await serve.run(options) {
                 let node = try await ControllerNode(options, log: serve.logger)
                 return ServeArguments.Running(
@@ -228,7 +229,7 @@ struct ControllerVerb: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let nodes = await nodeStatuses(cluster.addresses)
+            let nodes = await cluster.nodeStatuses(cluster.addresses)
             if cluster.format == .json {
                 try writeJSON(nodes.map(NodeOutput.init))
             } else {
@@ -237,6 +238,7 @@ struct ControllerVerb: AsyncParsableCommand {
             // A hold is worth a word, and not worth waiting for.
             if let config = try? await cluster.makeController().query(patience: .seconds(1)) { noteHold(config) }
             if nodes.allSatisfy({ $0.status == nil }) {
+                try nodes.throwRefusal()
                 note("flotilla: no controller answers at \(cluster.addresses.joined(separator: ", "))")
                 throw Exit.unavailable
             }

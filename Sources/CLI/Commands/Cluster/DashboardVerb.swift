@@ -2,6 +2,7 @@ import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaDashboard
 import FlotillaServer
+import FlotillaTLS
 internal import Glibc
 internal import Keyspace
 import Logging
@@ -25,6 +26,7 @@ struct DashboardVerb: AsyncParsableCommand {
     var controllers: String?
     @Option(help: "HTTP port, 0 to 65535; 0 picks a free port.") var port = 8080
     @Option(help: "The address to listen on.") var listen = "127.0.0.1"
+    @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @OptionGroup var doors: DoorArguments
     @Option(help: "Polling interval, 100ms to 1m, such as 500ms or 5s.") var updateInterval = GoDuration(
         .seconds(5))
@@ -50,13 +52,15 @@ struct DashboardVerb: AsyncParsableCommand {
         let address = Address(host: listen, port: port)
         try doors.allow([Door(address, to: actions.allowActions ? "read every key and move shards" : "read every key")])
         let signals = StopSignals()
-        let options = DashboardOptions(
+        var options = DashboardOptions(
             listen: address,
             controllers: try controllerAddresses(controllers, "--controllers"),
             interval: updateInterval.value,
             allowActions: actions.allowActions, hosts: actions.allowHost)
-        let server = try await startDashboard(options, logLevel: Logger.Level(rawValue: logLevel) ?? .info)
-        try StandardOutput.writeLine("dashboard: http://\(server.endpoint)")
+        let level: Logger.Level = Logger.Level(rawValue: logLevel) ?? .info
+        options.tls = try tls.load(log: SecurityLog(level: level))
+        let server = try await startDashboard(options, logLevel: level)
+        try StandardOutput.writeLine("dashboard: \(options.tls == nil ? "http" : "https")://\(server.endpoint)")
         await signals.wait()
         server.stop()
         fflush(nil)

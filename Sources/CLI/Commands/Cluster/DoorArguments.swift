@@ -51,7 +51,8 @@ struct DoorArguments: ParsableArguments {
         if insecureWithWarning {
             return note("flotilla: warning: \(danger); restrict access to trusted hosts")
         }
-        let remedy = "listen on 127.0.0.1, or give --insecure on a trusted network"
+        let remedy =
+            "listen on 127.0.0.1, require TLS (docs/operations/security.md), or give --insecure on a trusted network"
         note("flotilla: \(danger); \(remedy)\(options.map { "; \($0) asks for a password" }.joined())")
         throw Exit.usage
     }

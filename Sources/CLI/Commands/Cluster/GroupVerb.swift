@@ -55,6 +55,7 @@ struct GroupVerb: AsyncParsableCommand {
                 moveTimeoutSeconds: moveTimeout)
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
+            try serve.secure(&options)
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)
                 return ServeArguments.Running(
@@ -79,14 +80,14 @@ struct GroupVerb: AsyncParsableCommand {
         func run() async throws {
             var nodes: [AskedNode] = []
             if let node {
-                nodes = await nodeStatuses([node], exact: exact)
+                nodes = await cluster.nodeStatuses([node], exact: exact)
             } else {
                 let client = cluster.makeController()
                 let config = try await report { () throws(ClientError) in try await client.query() }
                 noteHold(config)
                 for (found, group) in config.map.groups.sorted(by: { $0.key < $1.key }) where gid == nil || found == gid
                 {
-                    nodes += await nodeStatuses(group.addresses, gid: found, exact: exact)
+                    nodes += await cluster.nodeStatuses(group.addresses, gid: found, exact: exact)
                 }
                 if let gid, config.map.groups[gid] == nil {
                     note("flotilla: there is no group \(gid); `controller query` lists the groups")
@@ -99,6 +100,7 @@ struct GroupVerb: AsyncParsableCommand {
                 try StandardOutput.write(text(nodes))
             }
             if nodes.allSatisfy({ $0.status == nil }), !nodes.isEmpty {
+                try nodes.throwRefusal()
                 note("flotilla: no node answers at \(nodes.map(\.address).joined(separator: ", "))")
                 throw Exit.unavailable
             }
@@ -159,8 +161,9 @@ struct MemberVerb: AsyncParsableCommand {
                 note("flotilla: there is no group \(gid); `controller query` lists the groups")
                 throw Exit.notFound
             }
-            let nodes = await nodeStatuses(group.addresses)
+            let nodes = await cluster.nodeStatuses(group.addresses)
             guard let found = nodes.first(where: { $0.status?.gid == gid && $0.status?.leaderID != nil }) else {
+                try nodes.throwRefusal()
                 note("flotilla: group \(gid) has no leader")
                 throw Exit.unavailable
             }
@@ -195,7 +198,7 @@ struct MemberVerb: AsyncParsableCommand {
 
         func change(_ change: MemberChange) async throws {
             let address = try await address()
-            let client = StatusClient()
+            let client = cluster.makeStatusClient()
             try show(
                 try await report { () throws(ClientError) in try await client.change(change, of: gid, at: address) })
         }
@@ -207,7 +210,7 @@ struct MemberVerb: AsyncParsableCommand {
 
         func run() async throws {
             let address = try await target.address()
-            let client = StatusClient()
+            let client = target.cluster.makeStatusClient()
             try target.show(try await report { () throws(ClientError) in try await client.members(address) })
         }
     }

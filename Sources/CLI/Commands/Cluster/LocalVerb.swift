@@ -5,6 +5,7 @@ import FlotillaCommandSupport
 import FlotillaDashboard
 import FlotillaHTTPService
 import FlotillaServer
+import FlotillaTLS
 import FoundationEssentials
 internal import Glibc
 internal import Keyspace
@@ -47,11 +48,15 @@ struct LocalVerb: AsyncParsableCommand {
     @Flag(help: "With --resp: forward commands to the owning group, for clients without cluster support.")
     var respProxy = false
     @Flag(help: "With --resp: allow FLUSHALL and FLUSHDB.") var respFlush = false
+    @Flag(help: "Use TLS on every port, with certificates in certs/ under --data-dir.") var secure: Bool = false
     @OptionGroup var actions: DashboardActions
 
     func validate() throws {
         if !resp, respProxy || respFlush { throw ValidationError("--resp-proxy and --resp-flush are for --resp.") }
         if dataDir.isEmpty { throw ValidationError("--data-dir names no directory.") }
+        if !secure, CertificateWriter.exists(LocalSecurity.directory(in: dataDir).node) {
+            throw ValidationError("\(dataDir) holds a secure cluster; give --secure, or another --data-dir.")
+        }
         try require("--groups", groups, in: 1...32)
         try require("--replicas", replicas, in: 1...9)
         try require("--controllers", controllers, in: 1...9)
@@ -107,14 +112,15 @@ struct LocalVerb: AsyncParsableCommand {
                 throw Exit.unavailable
             }
         }
+        let security: LocalSecurity? = secure ? try LocalSecurity(dataDirectory: dataDir) : nil
         // Before anything else: a port that is taken is known at once, and the page shows how the cluster comes up.
         var dashboard: DashboardServer?
         if let dashboardPort {
-            dashboard = try await startDashboard(
-                DashboardOptions(
-                    listen: Address(host: "127.0.0.1", port: dashboardPort), controllers: controllerAddresses,
-                    interval: .seconds(1), allowActions: actions.allowActions, hosts: actions.allowHost),
-                logLevel: .warning)
+            var options: DashboardOptions = DashboardOptions(
+                listen: Address(host: "127.0.0.1", port: dashboardPort), controllers: controllerAddresses,
+                interval: .seconds(1), allowActions: actions.allowActions, hosts: actions.allowHost)
+            options.tls = try security?.dashboardTLS()
+            dashboard = try await startDashboard(options, logLevel: .warning)
         }
         try makeDirectories(dataDir)
         guard directoryEntries(dataDir) != nil else {
@@ -147,15 +153,19 @@ struct LocalVerb: AsyncParsableCommand {
             }
         }
         note("starting \(children.count) nodes; data and logs in \(dataDir)")
-        try await join(controllerAddresses, children, signals)
+        try await join(controllerAddresses, security?.client ?? .plaintext, children, signals)
         if !signals.isRaised {
             var lines = [
                 "ready: groups \(groups), nodes of each \(replicas), controllers \(controllers), engine \(engine.rawValue)",
-                "use it: export FLOTILLA_ENDPOINTS=\(controllerAddresses.joined(separator: ","))",
+                "use it: export FLOTILLA_ENDPOINTS=\(controllerAddresses.joined(separator: ","))"
+                    + (security?.exports ?? ""),
                 "        flotilla kv put hello world; flotilla kv get hello; flotilla group status",
             ]
-            if resp { lines.append("redis: redis-cli \(respProxy ? "" : "-c ")-p \(respPort(1, 0))") }
-            if let dashboard { lines.append("dashboard: http://\(dashboard.endpoint)") }
+            if resp {
+                lines.append(
+                    "redis: redis-cli \(respProxy ? "" : "-c ")-p \(respPort(1, 0))" + (security?.redisFlags ?? ""))
+            }
+            if let dashboard { lines.append("dashboard: \(secure ? "https" : "http")://\(dashboard.endpoint)") }
             try StandardOutput.writeLine(lines.joined(separator: "\n"))
         }
         try await Self.unlessStopped(signals) { await ended.wait() }
@@ -175,6 +185,7 @@ struct LocalVerb: AsyncParsableCommand {
     ) throws -> ChildProcess {
         let budget = memoryBudget.map { ["--memory-budget", "\($0)"] } ?? []
         let rate = moveRate.map { ["--move-rate", "\($0)"] } ?? []
+        let tls: [String] = secure ? ["--certs-dir", LocalSecurity.directory(in: dataDir).path] : []
         let path = "\(dataDir)/\(name).log"
         let log = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o644)
         guard log >= 0 else {
@@ -184,7 +195,7 @@ struct LocalVerb: AsyncParsableCommand {
         defer { close(log) }
         do throws(ChildFailure) {
             return try ChildProcess(
-                arguments + budget + rate + ["--exit-with-parent"], input: lifeline, output: log, errors: log,
+                arguments + budget + rate + tls + ["--exit-with-parent"], input: lifeline, output: log, errors: log,
                 whenEnded: whenEnded)
         } catch {
             note("flotilla: \(error)")
@@ -193,13 +204,15 @@ struct LocalVerb: AsyncParsableCommand {
     }
 
     /// Joins the groups that have not joined yet.
-    private func join(_ controllers: [String], _ children: [ChildProcess], _ signals: StopSignals) async throws {
-        let client = ControllerClient(endpoints: controllers, deadline: .seconds(1))
+    private func join(
+        _ controllers: [String], _ security: ClientSecurity, _ children: [ChildProcess], _ signals: StopSignals
+    ) async throws {
+        let client = ControllerClient(endpoints: controllers, deadline: .seconds(1), security: security)
         let end = Date().addingTimeInterval(60)
         var moved = [controllers] + (1...groups).map { addresses($0, replicas) }
         while !signals.isRaised {
             while let group = moved.last,
-                try await Self.unlessStopped(signals, { await Self.isWhereItsLogSays(group) }) == true
+                try await Self.unlessStopped(signals, { await Self.isWhereItsLogSays(group, security) }) == true
             {
                 moved.removeLast()
             }
@@ -215,14 +228,14 @@ struct LocalVerb: AsyncParsableCommand {
                     missing[GroupID(UInt64(99 + group))] = addresses(group, replicas)
                 }
                 if missing.isEmpty { break }
-                if let refusal = await refusal(of: missing, at: controllers) {
+                if let refusal = await refusal(of: missing, at: controllers, security) {
                     note("flotilla: \(refusal.message)")
                     throw refusal.exitCode
                 }
             }
             if Date() > end {
                 note("flotilla: the cluster has not come up after 60 s; see the logs in \(dataDir)")
-                for obstacle in await obstacles() { note("flotilla: \(obstacle)") }
+                for obstacle in await obstacles(security) { note("flotilla: \(obstacle)") }
                 throw Exit.unavailable
             }
             try await Task.sleep(for: .milliseconds(100))
@@ -230,6 +243,7 @@ struct LocalVerb: AsyncParsableCommand {
         // Ready means that every shard answers.
         var options = FlotillaClient.Options()
         options.deadline = .seconds(30)
+        options.security = security
         let probe = FlotillaClient(endpoints: controllers, options: options)
         if !signals.isRaised {
             _ = try await Self.unlessStopped(signals) {
@@ -258,8 +272,8 @@ struct LocalVerb: AsyncParsableCommand {
 
     /// Whether the nodes of a group are at the addresses that its log has. After a start with other ports they are told
     /// where they are, one after the other: all of them are this command's.
-    private static func isWhereItsLogSays(_ addresses: [String]) async -> Bool {
-        let client = StatusClient(timeout: .seconds(1))
+    private static func isWhereItsLogSays(_ addresses: [String], _ security: ClientSecurity) async -> Bool {
+        let client = StatusClient(timeout: .seconds(1), security: security)
         for address in addresses {
             guard let members = try? await client.members(address).members else { continue }
             for (number, address) in addresses.enumerated() {
@@ -274,8 +288,8 @@ struct LocalVerb: AsyncParsableCommand {
     }
 
     /// Why nodes don't take part, as far as they say so.
-    private func obstacles() async -> [String] {
-        let client = StatusClient(timeout: .seconds(1))
+    private func obstacles(_ security: ClientSecurity) async -> [String] {
+        let client = StatusClient(timeout: .seconds(1), security: security)
         var found: [String] = []
         for address in (0...groups).flatMap({ addresses($0, $0 == 0 ? controllers : replicas) }) {
             guard let obstacle = try? await client.node(address).obstacle else { continue }
@@ -286,9 +300,12 @@ struct LocalVerb: AsyncParsableCommand {
 
     /// Joins the groups; `nil`: they have joined, or the next look at the map tells. A slow machine takes its time to elect
     /// leaders, and that is no reason to give up.
-    private func refusal(of groups: [GroupID: [String]], at controllers: [String]) async -> ClientError? {
+    private func refusal(of groups: [GroupID: [String]], at controllers: [String], _ security: ClientSecurity) async
+        -> ClientError?
+    {
         do throws(ClientError) {
-            _ = try await ControllerClient(endpoints: controllers, deadline: .seconds(10)).join(groups)
+            _ = try await ControllerClient(endpoints: controllers, deadline: .seconds(10), security: security).join(
+                groups)
             return nil
         } catch {
             switch error.code {

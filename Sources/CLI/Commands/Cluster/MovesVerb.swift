@@ -21,7 +21,7 @@ extension ControllerVerb {
             let config = try await report { () throws(ClientError) in try await client.query() }
             let nodes = await withTaskGroup(of: [AskedNode].self) { tasks in
                 for (gid, group) in config.map.groups {
-                    tasks.addTask { await nodeStatuses(group.addresses, gid: gid) }
+                    tasks.addTask { await cluster.nodeStatuses(group.addresses, gid: gid) }
                 }
                 return await tasks.reduce(into: []) { $0 += $1 }
             }

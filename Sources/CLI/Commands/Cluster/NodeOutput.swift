@@ -1,3 +1,4 @@
+import ArgumentParser
 import Client
 import FlotillaCommandSupport
 import FoundationEssentials
@@ -10,20 +11,38 @@ struct AskedNode {
     var address: String
     var status: NodeStatus?
     var askedAt = Date()
+    /// Why the TLS handshake or the authorization failed.
+    var refusal: String?
 }
 
-func nodeStatuses(_ addresses: [String], gid: GroupID = .controller, exact: Bool = false) async -> [AskedNode] {
-    let client = StatusClient()
-    return await withTaskGroup(of: AskedNode.self) { group in
-        for (number, address) in addresses.enumerated() {
-            group.addTask {
-                let status = try? await client.node(address, exact: exact)
-                return AskedNode(gid: status?.gid ?? gid, number: number, address: address, status: status)
+extension ClusterOptions {
+    /// Prints refusals, because the node would otherwise just look offline.
+    func nodeStatuses(_ addresses: [String], gid: GroupID = .controller, exact: Bool = false) async -> [AskedNode] {
+        let client = makeStatusClient()
+        return await withTaskGroup(of: AskedNode.self) { group in
+            for (number, address) in addresses.enumerated() {
+                group.addTask {
+                    do throws(ClientError) {
+                        let status: NodeStatus = try await client.node(address, exact: exact)
+                        return AskedNode(gid: status.gid, number: number, address: address, status: status)
+                    } catch {
+                        let refusal: String? = error.code == .failedPrecondition ? error.message : nil
+                        return AskedNode(gid: gid, number: number, address: address, refusal: refusal)
+                    }
+                }
             }
+            var nodes: [AskedNode] = []
+            for await node in group { nodes.append(node) }
+            for refusal in Set(nodes.compactMap { $0.refusal }).sorted() { note("flotilla: " + refusal) }
+            return nodes.sorted { ($0.gid, $0.number) < ($1.gid, $1.number) }
         }
-        var nodes: [AskedNode] = []
-        for await node in group { nodes.append(node) }
-        return nodes.sorted { ($0.gid, $0.number) < ($1.gid, $1.number) }
+    }
+}
+
+extension [AskedNode] {
+    /// Ends the command if a node refused it. `nodeStatuses` has printed the cause.
+    func throwRefusal() throws {
+        if contains(where: { $0.refusal != nil }) { throw Exit.failed }
     }
 }
 

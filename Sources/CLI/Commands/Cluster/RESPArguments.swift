@@ -1,7 +1,6 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaServer
-import FoundationEssentials
 
 /// Whether and how a node serves Redis' clients.
 struct RESPArguments: ParsableArguments {
@@ -36,15 +35,9 @@ struct RESPArguments: ParsableArguments {
     }
 
     private static func password(in path: String) throws -> [UInt8] {
-        guard let text = FileManager.default.contents(atPath: path) else {
-            note("flotilla: can't read the password in \(path); give a file that this user can read")
+        do throws(ValidationError) { return try PasswordFile.read(path) } catch {
+            note("flotilla: " + error.message)
             throw Exit.usage
         }
-        let line = Array(text.prefix { $0 != 0x0A && $0 != 0x0D })
-        guard !line.isEmpty, line.count <= 512 else {
-            note("flotilla: the first line of \(path) is not a valid password; it must have 1 to 512 bytes")
-            throw Exit.usage
-        }
-        return line
     }
 }

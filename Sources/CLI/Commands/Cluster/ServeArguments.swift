@@ -3,11 +3,13 @@ public import Engines
 import FlotillaCommandSupport
 import FlotillaHTTPService
 import FlotillaServer
+package import FlotillaTLS
 internal import Glibc
 internal import Keyspace
 import Logging
 
 extension EngineKind: ExpressibleByArgument {}
+extension ServerTLS.Mode: ExpressibleByArgument {}
 
 /// What both kinds of nodes are told, and how they run: until a signal, or until they can't.
 struct ServeArguments: ParsableArguments {
@@ -38,6 +40,9 @@ struct ServeArguments: ParsableArguments {
             """
     )
     var moveRate: Int?
+    @OptionGroup(title: "Security") var tls: ServerTLSOptions
+    @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
+    var tlsMode: ServerTLS.Mode?
     @OptionGroup var doors: DoorArguments
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
     @Flag(help: .hidden) var exitWithParent = false
@@ -63,6 +68,9 @@ struct ServeArguments: ParsableArguments {
                 "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
         }
         if engine == .memory { throw ValidationError("A server's --engine must be rocksdb, lmdb or sqlite.") }
+        if tlsMode != nil, tls.files == nil {
+            throw ValidationError("--tls-mode needs certificates; give --certs-dir.")
+        }
         let nodes = try addressList(cluster, "--cluster")
         guard id < UInt64(nodes.count) else {
             throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
@@ -73,9 +81,18 @@ struct ServeArguments: ParsableArguments {
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
     }
 
-    /// All of a node's listeners are at one address. Only Redis' clients can be asked for a password.
+    /// Loads the node's certificates.
+    func secure(_ options: inout ServeOptions) throws {
+        let log: SecurityLog = SecurityLog(level: logger.logLevel)
+        options.securityLog = log
+        options.tls = try tls.load(mode: tlsMode ?? .require, nodeAddress: Address(options.address), log: log)
+        options.allowsAnonymous = doors.insecure || (try? options.validated())?.isLoopback == true
+    }
+
+    /// The node's listeners that accept plaintext. They share one address.
     private static func doors(of options: ServeOptions) throws(ServeError) -> [Door] {
         let endpoint = try options.validated()
+        if options.requiresTLS { return [] }
         var doors = [Door(endpoint, to: "read and change everything")]
         if let port = options.httpPort {
             doors.append(Door(Address(host: endpoint.host, port: port), to: "read the node's metrics"))

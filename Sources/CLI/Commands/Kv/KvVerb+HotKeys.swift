@@ -20,7 +20,9 @@ extension KvVerb {
             let controller = cluster.makeController()
             let map = try await report { () throws(ClientError) in try await controller.query() }.map
             let nodes = await withTaskGroup(of: [AskedNode].self) { tasks in
-                for (gid, group) in map.groups { tasks.addTask { await nodeStatuses(group.addresses, gid: gid) } }
+                for (gid, group) in map.groups {
+                    tasks.addTask { await cluster.nodeStatuses(group.addresses, gid: gid) }
+                }
                 return await tasks.reduce(into: []) { $0 += $1 }
             }
             let leaders = nodes.compactMap(\.status).filter { $0.role == .leader }

@@ -14,6 +14,10 @@ struct ClusterOptions: ParsableArguments {
     @Option(help: "Give up after this many seconds, greater than 0.")
     var timeout: Double = 10
 
+    @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
+
+    var security: ClientSecurity { credentials.security }
+
     func validate() throws {
         _ = try controllerAddresses(endpoints, "--endpoints")
         try require("--timeout", positiveSeconds: timeout)
@@ -26,6 +30,7 @@ struct ClusterOptions: ParsableArguments {
     func makeClient(streamsPerNode: Int = 1) -> FlotillaClient {
         var options = FlotillaClient.Options()
         options.deadline = deadline
+        options.security = security
         options.streamsPerNode = streamsPerNode
         // Every run is a session of its own, of which a shard takes so many at a time: let them end soon.
         options.sessionLifetime = .seconds(min(max(60, timeout * 4), 86_400))
@@ -33,8 +38,10 @@ struct ClusterOptions: ParsableArguments {
     }
 
     func makeController() -> ControllerClient {
-        ControllerClient(endpoints: addresses, deadline: deadline)
+        ControllerClient(endpoints: addresses, deadline: deadline, security: security)
     }
+
+    func makeStatusClient() -> StatusClient { StatusClient(security: security) }
 }
 
 /// The controllers that an option names, or FLOTILLA_ENDPOINTS, or a cluster on this machine. An option that is there and

@@ -21,7 +21,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let output: UpgradeOutput = UpgradeOutput(try await ClusterSurvey(cluster, StatusClient()))
+            let output: UpgradeOutput = UpgradeOutput(try await ClusterSurvey(cluster, cluster.makeStatusClient()))
             if cluster.format == .json { return try writeJSON(output) }
             try StandardOutput.writeLine(output.table + output.summary)
             for protection in output.inactiveProtections {
@@ -43,7 +43,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            let client: StatusClient = StatusClient()
+            let client: StatusClient = cluster.makeStatusClient()
             let deadline: ContinuousClock.Instant = .now + .seconds(cluster.timeout)
             while true {
                 let survey: ClusterSurvey = try await ClusterSurvey(cluster, client)
@@ -102,7 +102,7 @@ struct UpgradeCommand: AsyncParsableCommand {
         var lost: [GroupID] = []
 
         func run() async throws {
-            let client: StatusClient = StatusClient()
+            let client: StatusClient = cluster.makeStatusClient()
             let leader: String = try await ClusterSurvey(cluster, client).controllerLeader()
             let number: UInt64 = try await client.rebuildMap(lost: lost, at: leader)
             if cluster.format == .json { return try writeJSON(["config": number]) }

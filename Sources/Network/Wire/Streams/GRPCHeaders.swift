@@ -1,3 +1,4 @@
+internal import FlotillaTLS
 internal import FoundationEssentials
 public import GRPCCore
 internal import Keyspace
@@ -16,11 +17,16 @@ extension HPACKHeaders {
     static let response: HPACKHeaders = [":status": "200", "content-type": "application/grpc"]
     private static let ok: HPACKHeaders = ["grpc-status": "0"]
 
-    static func request(_ path: String, at endpoint: Address) -> HPACKHeaders {
-        [
-            ":method": "POST", ":scheme": "http", ":path": path, ":authority": "\(endpoint)",
+    static func request(_ path: String, at endpoint: Address, _ security: OutgoingSecurity) -> HPACKHeaders {
+        var headers: HPACKHeaders = [
+            ":method": "POST", ":scheme": security.usesTLS ? "https" : "http", ":path": path,
+            ":authority": "\(endpoint)",
             "content-type": "application/grpc", "te": "trailers",
         ]
+        if let credentials: String = security.authorization {
+            headers.add(name: "authorization", value: credentials, indexing: .neverIndexed)
+        }
+        return headers
     }
 
     /// - Parameter isAlone: no headers have been sent before them.
@@ -56,6 +62,7 @@ extension HPACKHeaders {
         }
         guard let code = RPCError.Code(Int(number).flatMap(Status.Code.init(rawValue:)) ?? .unknown) else { return .ok }
         var metadata = Metadata()
+        if contains(name: ":status") { metadata.addString("", forKey: RPCError.trailersOnlyKey) }
         for (name, value, _) in self where name.hasSuffix("-bin") {
             // Senders may leave the padding out.
             let padded = value + String(repeating: "=", count: (4 - value.utf8.count % 4) % 4)

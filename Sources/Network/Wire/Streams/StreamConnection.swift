@@ -1,4 +1,5 @@
 internal import Bytes
+internal import FlotillaTLS
 package import NIOCore
 package import NIOHPACK
 package import NIOHTTP2
@@ -101,6 +102,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private var timer: Scheduled<Void>?
     private var silentSeconds = 0
     private var idleSeconds = 0
+    /// Set only before the first call, so no request was sent.
+    private(set) var handshakeFailure: TLSError?
 
     var serves: Bool { if case .server = side { true } else { false } }
 
@@ -177,6 +180,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     }
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if !isGreeted, handshakeFailure == nil { handshakeFailure = error as? TLSError }
         // Of a frame that has waited for the socket while its stream ended: other calls go on.
         let isOfStream = error is NIOHTTP2Errors.StreamError || error is NIOHTTP2Errors.NoSuchStream
         if !isOfStream || farewell.isSaid { context.close(promise: nil) }

@@ -1,3 +1,4 @@
+package import FlotillaTLS
 internal import GRPCCore
 package import Keyspace
 internal import NIOCore
@@ -13,36 +14,57 @@ package enum CallPath {
 
 extension StreamSpeaker {
     /// Makes a call over a connection of its own. Returns when that has ended or can't be had, or the task is cancelled.
-    package func call(_ path: String, at endpoint: Address) async {
-        let connecting = StreamConnection.dial(endpoint, on: MultiThreadedEventLoopGroup.singleton.next()) {
-            $0.call(.request(path, at: endpoint), self)
+    /// A failed TLS handshake is passed to `heardAll`.
+    package func call(_ path: String, at endpoint: Address, security: OutgoingSecurity) async {
+        let connecting = StreamConnection.dial(endpoint, security, on: MultiThreadedEventLoopGroup.singleton.next()) {
+            $0.call(.request(path, at: endpoint, security), self)
             $0.leave()
         }
         let (life, end) = AsyncStream<Never>.makeStream()
-        connecting.flatMap { $0.closeFuture }.whenComplete { _ in end.finish() }
+        connecting.flatMap { $0.closed }.whenComplete { result in
+            if case .success(let failure?) = result { self.heardAll(RPCError(handshake: failure)) }
+            end.finish()
+        }
         for await _ in life {}
-        connecting.whenSuccess { $0.close(promise: nil) }
+        connecting.whenSuccess { $0.channel.close(promise: nil) }
     }
 }
 
 extension StreamConnection {
+    struct Dialed: Sendable {
+        let channel: any Channel
+        /// Completes when the channel has closed, with the handshake failure if that was the cause.
+        let closed: EventLoopFuture<TLSError?>
+
+        /// On the event loop, right after the channel has connected.
+        fileprivate init(_ channel: any Channel) {
+            let connection: StreamConnection? = try? channel.pipeline.syncOperations.handler(
+                type: StreamConnection.self)
+            self.channel = channel
+            closed = channel.closeFuture.map { connection?.handshakeFailure }
+        }
+    }
+
     /// - Parameter greeted: on the loop, unless the channel fails or closes before.
     static func dial(
-        _ endpoint: Address, on loop: any EventLoop, windowBytes: Int = 8 << 20,
+        _ endpoint: Address, _ security: OutgoingSecurity, on loop: any EventLoop, windowBytes: Int = 8 << 20,
         greeted: @escaping @Sendable (StreamConnection) -> Void
-    ) -> EventLoopFuture<any Channel> {
+    ) -> EventLoopFuture<Dialed> {
         // A peer behind a cut link is found out in seconds, not when TCP gives up after minutes.
         let limits = Bounds(
             messageBytesMax: CallOptions.responseBytesMax, windowBytes: windowBytes, pingSeconds: 10,
             silentSecondsMax: 15)
         let bootstrap = ClientBootstrap(group: loop).channelOption(.recvAllocator, value: receiving)
             .channelInitializer { channel in
-                loop.makeCompletedFuture { try add(to: channel, .client(greeted), limits) }
+                loop.makeCompletedFuture {
+                    try security.secure(channel, to: endpoint)
+                    try add(to: channel, .client(greeted), limits)
+                }
             }
         if endpoint.isIPv4, let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
-            return bootstrap.connect(to: address)
+            return bootstrap.connect(to: address).map { Dialed($0) }
         }
         // Of several addresses the first that answers.
-        return bootstrap.connect(host: endpoint.host, port: endpoint.port)
+        return bootstrap.connect(host: endpoint.host, port: endpoint.port).map { Dialed($0) }
     }
 }

@@ -1,5 +1,6 @@
 package import FlotillaAdmission
 internal import FlotillaHTTPService
+package import FlotillaTLS
 package import GRPCCore
 public import Keyspace
 internal import NIOCore
@@ -14,6 +15,13 @@ public final class GRPCListener: Sendable {
         messageBytesMax: Limits.requestBytesMax, windowBytes: MemoryBudget.windowBytes, pingSeconds: 60,
         silentSecondsMax: 80)
 
+    private static let plaintextRefusal: HPACKHeaders = .trailers(
+        .failed(
+            RPCError(
+                code: .unauthenticated,
+                message: "\(ServerTLS.plaintextRefusal); give the cluster's CA certificate (--certs-dir or --tls-ca)")),
+        isAlone: true)
+
     private let accepting: Task<Void, any Error>
     private let routing: Task<Void, any Error>
     private let gate: ConnectionGate
@@ -25,7 +33,8 @@ public final class GRPCListener: Sendable {
     ///   - connectionsMax: connections at once.
     ///   - memory: what calls are counted in.
     package init(
-        _ endpoint: Address, services: [any RegistrableRPCService], connectionsMax: Int, memory: MemoryBudget
+        _ endpoint: Address, tls: ServerTLS? = nil, services: [any RegistrableRPCService], connectionsMax: Int,
+        memory: MemoryBudget
     ) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
@@ -42,9 +51,17 @@ public final class GRPCListener: Sendable {
                     try? channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
                     try? channel.syncOptions?.setOption(.recvAllocator, value: StreamConnection.receiving)
                     let origin = SessionOrigin(host: channel.remoteAddress?.ipAddress ?? "")
+                    var known: ConnectionIdentity?
+                    let side: StreamConnection.Side = .server { headers in
+                        let identity: ConnectionIdentity = known ?? channel.connectionIdentity
+                        known = identity
+                        if identity == .plaintext, tls?.mode == .require { return .refused(Self.plaintextRefusal) }
+                        return desk.receive(headers, number, origin, identity)
+                    }
                     // An error would end the listener.
                     do {
-                        try StreamConnection.add(to: channel, .server { desk.receive($0, number, origin) }, Self.limits)
+                        try tls?.secure(channel, for: .grpc)
+                        try StreamConnection.add(to: channel, side, Self.limits)
                     } catch {
                         channel.close(promise: nil)
                     }
@@ -102,7 +119,8 @@ private final class CallDesk: Sendable {
     }
 
     func receive(
-        _ headers: HPACKHeaders, _ connection: ConnectionTable.Number, _ origin: SessionOrigin
+        _ headers: HPACKHeaders, _ connection: ConnectionTable.Number, _ origin: SessionOrigin,
+        _ identity: ConnectionIdentity
     ) -> StreamConnection.Reception {
         func refused(_ error: RPCError) -> StreamConnection.Reception {
             .refused(.trailers(.failed(error), isAlone: true))

@@ -1,5 +1,6 @@
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
+internal import FlotillaTLS
 internal import Keyspace
 internal import Logging
 internal import RaftLog
@@ -14,14 +15,17 @@ extension StatusService {
         let endpoint = try options.validated()
         let http = NodeHTTP(
             failure: { node.failure?.description }, replica: { node.status }, status: { try await status() },
-            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) })
+            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
+            certificates: options.tls?.certificates)
         let listener = try await HTTPListener(
-            Address(host: endpoint.host, port: port), connectionsMax: connectionsMax, memory: memory.peers
+            Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax,
+            memory: memory.peers
         ) {
             await http.answer($0)
         }
         node.servesHTTP(at: listener.endpoint)
-        node.log.info("serves /metrics, /healthz and /readyz on http://\(listener.endpoint)")
+        let scheme: String = options.tls == nil ? "http" : "https"
+        node.log.info("serves /metrics, /healthz and /readyz on \(scheme)://\(listener.endpoint)")
         return listener
     }
 }

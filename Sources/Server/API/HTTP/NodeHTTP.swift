@@ -1,4 +1,5 @@
 package import FlotillaHTTPService
+package import FlotillaTLS
 internal import FlotillaTelemetry
 package import Keyspace
 
@@ -13,16 +14,19 @@ package struct NodeHTTP: Sendable {
     let replica: @Sendable () -> NodeStatus
     let status: @Sendable () async throws -> NodeStatus
     let memory: @Sendable () -> MemoryUsage
+    let certificates: CertificateStore?
 
     package init(
         failure: @escaping @Sendable () -> String?, replica: @escaping @Sendable () -> NodeStatus,
         status: @escaping @Sendable () async throws -> NodeStatus,
-        memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) }
+        memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
+        certificates: CertificateStore? = nil
     ) {
         self.failure = failure
         self.replica = replica
         self.status = status
         self.memory = memory
+        self.certificates = certificates
     }
 
     package func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
@@ -41,7 +45,8 @@ package struct NodeHTTP: Sendable {
         }
         if question.path == "/metrics" {
             do {
-                let page = MetricsPage.text(try await status(), process: .now, memory: memory())
+                var page = MetricsPage.text(try await status(), process: .now, memory: memory())
+                if let certificates { page += MetricsPage.text(certificates.status) }
                 return .text(200, page, type: MetricsText.contentType)
             } catch { return .text(503, "no status: \(error)\n") }
         }

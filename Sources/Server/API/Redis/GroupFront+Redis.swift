@@ -13,10 +13,12 @@ extension GroupFront {
         let endpoint = try options.validated()
         let desk = RedisDesk(
             self, password: options.respPassword,
-            proxy: options.respProxy ? RedisProxy(controllers: options.controllers) : nil, memory: memory.clients,
+            proxy: options.respProxy
+                ? RedisProxy(controllers: options.controllers, security: options.clientSecurity) : nil,
+            memory: memory.clients,
             meters: meters, status: status)
         let listener = try await RedisListener(
-            Address(host: endpoint.host, port: port), connectionsMax: connectionsMax, desk: desk)
+            Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax, desk: desk)
         // Where others know this node, which may listen on all of its addresses.
         let host = Address(options.address)?.host ?? endpoint.host
         node.servesRESP(at: Address(host: host, port: listener.endpoint.port))

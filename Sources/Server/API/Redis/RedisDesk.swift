@@ -38,7 +38,7 @@ final class RedisDesk: Sendable {
         self.meters = meters
         memory.showsOut { [clients = meters.clients] in RedisConnection.showOut($0, of: clients) }
         self.status = status
-        let calls = StatusCalls()
+        let calls = StatusCalls(security: front.node.options.outgoing)
         directory = RedisDirectory { await calls.status(of: $0) }
     }
 

@@ -1,5 +1,6 @@
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
+internal import FlotillaTLS
 internal import Keyspace
 internal import NIOCore
 internal import NIOPosix
@@ -13,7 +14,7 @@ final class RedisListener: Sendable {
     private let desk: RedisDesk
 
     /// Binds and begins to serve. Throws `ListenError`.
-    init(_ endpoint: Address, connectionsMax: Int, desk: RedisDesk) async throws {
+    init(_ endpoint: Address, tls: ServerTLS?, connectionsMax: Int, desk: RedisDesk) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
@@ -26,6 +27,11 @@ final class RedisListener: Sendable {
                 channel.eventLoop.makeCompletedFuture {
                     try channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
                     try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+                    if let tls {
+                        try tls.secure(channel, for: .redis)
+                    } else {
+                        try channel.pipeline.syncOperations.addHandler(UnexpectedTLSHandler())
+                    }
                     try channel.pipeline.syncOperations.addHandler(RedisConnection(desk, gate))
                 }
             }

@@ -11,7 +11,11 @@ final class RedisProxy: Sendable {
 
     private let cluster: FlotillaClient
 
-    init(controllers: [String]) { cluster = FlotillaClient(endpoints: controllers) }
+    init(controllers: [String], security: ClientSecurity) {
+        var options: FlotillaClient.Options = FlotillaClient.Options()
+        options.security = security
+        cluster = FlotillaClient(endpoints: controllers, options: options)
+    }
 
     func close() { cluster.close() }
 

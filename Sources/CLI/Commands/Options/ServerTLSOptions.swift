@@ -1,0 +1,50 @@
+import ArgumentParser
+import FlotillaCommandSupport
+import FlotillaTLS
+import Keyspace
+import Logging
+
+/// The certificates of a node or dashboard. The FLOTILLA_* variables describe a client and do not apply.
+struct ServerTLSOptions: ParsableArguments {
+    @Option(
+        help: "Use TLS with ca.crt, node.crt and node.key (or tls.crt and tls.key) from this directory.",
+        transform: ArgumentText.plain)
+    var certsDir: String?
+    @Option(help: "PEM file with the CAs that sign node and client certificates.", transform: ArgumentText.plain)
+    var tlsCa: String?
+    @Option(help: "PEM file with the server's certificate chain.", transform: ArgumentText.plain)
+    var tlsCert: String?
+    @Option(help: "PEM file with the server's private key.", transform: ArgumentText.plain)
+    var tlsKey: String?
+
+    var files: CertificateFiles? {
+        let directory: CertificateDirectory? = certsDir.map { CertificateDirectory($0) }
+        let own: CertificateFiles.Pair? = directory.map { $0.find($0.node) ?? $0.node }
+        guard let ca: String = tlsCa ?? directory?.ca.certificate,
+            let certificate: String = tlsCert ?? own?.certificate, let key: String = tlsKey ?? own?.key
+        else { return nil }
+        return CertificateFiles(ca: ca, own: CertificateFiles.Pair(certificate: certificate, key: key))
+    }
+
+    func validate() throws {
+        if files == nil, [tlsCa, tlsCert, tlsKey].contains(where: { $0 != nil }) {
+            throw ValidationError("TLS needs --certs-dir, or all of --tls-ca, --tls-cert and --tls-key.")
+        }
+    }
+
+    /// `nil` without TLS options.
+    func load(mode: ServerTLS.Mode = .require, nodeAddress: Address? = nil, log: SecurityLog) throws -> ServerTLS? {
+        guard let files else { return nil }
+        let store: CertificateStore = try CertificateStore(files, nodeAddress: nodeAddress, log: log)
+        store.reloadOnHangup()
+        return ServerTLS(store, mode: mode)
+    }
+}
+
+extension SecurityLog {
+    convenience init(level: Logger.Level) {
+        var logger: Logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
+        logger.logLevel = level
+        self.init(info: { [logger] in logger.info("\($0)") }, warning: { [logger] in logger.warning("\($0)") })
+    }
+}

@@ -1,0 +1,57 @@
+package import FlotillaTLS
+
+/// How a client encrypts its connections and identifies itself.
+///
+///     var options = FlotillaClient.Options()
+///     options.security = try ClientSecurity(caFile: "certs/ca.crt").authenticating(user: "ann", password: secret)
+///
+/// Server certificates and host names are always verified. Changed files apply to new connections within about a
+/// second. A failed handshake or a refused identity ends an operation with `failedPrecondition` and the cause.
+public struct ClientSecurity: Sendable {
+    /// No encryption and no identity.
+    public static let plaintext: ClientSecurity = ClientSecurity(OutgoingSecurity.plaintext)
+
+    let outgoing: OutgoingSecurity
+
+    package init(_ outgoing: OutgoingSecurity) { self.outgoing = outgoing }
+
+    /// Uses TLS with these PEM files. Throws `invalidArgument` if one is unreadable, expired or mismatched.
+    ///
+    /// - Parameters:
+    ///   - caFile: the CA certificates to trust. The system's are not used.
+    ///   - certificateFile: a client certificate whose common name is the user, followed by any intermediates.
+    ///   - keyFile: the certificate's unencrypted key.
+    public init(caFile: String, certificateFile: String? = nil, keyFile: String? = nil) throws(ClientError) {
+        var files: CertificateFiles = CertificateFiles(ca: caFile, own: nil)
+        if let certificateFile, let keyFile {
+            files.own = CertificateFiles.Pair(certificate: certificateFile, key: keyFile)
+        } else if certificateFile != nil || keyFile != nil {
+            throw ClientError(.invalidArgument, "a client certificate needs both a certificate file and a key file")
+        }
+        do throws(TLSError) { outgoing = OutgoingSecurity(try CertificateStore(files)) } catch {
+            throw ClientError(.invalidArgument, error.description)
+        }
+    }
+
+    /// Uses TLS with `ca.crt`, `client.USER.crt` and `client.USER.key`, as `flotilla cert` writes them.
+    public init(certsDirectory: String, user: String) throws(ClientError) {
+        let directory: CertificateDirectory = CertificateDirectory(certsDirectory)
+        let own: CertificateFiles.Pair = directory.client(user)
+        try self.init(caFile: directory.ca.certificate, certificateFile: own.certificate, keyFile: own.key)
+    }
+
+    /// Whether connections are encrypted.
+    public var usesTLS: Bool { outgoing.usesTLS }
+
+    /// Returns a copy that sends these credentials with every call. Throws `invalidArgument` without TLS.
+    public func authenticating(user: String, password: String) throws(ClientError) -> ClientSecurity {
+        try authenticating(user: user, password: Array(password.utf8))
+    }
+
+    package func authenticating(user: String, password: [UInt8]) throws(ClientError) -> ClientSecurity {
+        do throws(TLSError) { return ClientSecurity(try outgoing.authenticating(user: user, password: password)) } catch
+        {
+            throw ClientError(.invalidArgument, error.description)
+        }
+    }
+}

@@ -1,0 +1,105 @@
+internal import Dispatch
+internal import Glibc
+package import Keyspace
+internal import Synchronization
+
+/// An endpoint's current certificates. New connections use the newest valid files; open ones are not affected.
+///
+/// The files are polled by content, which also follows the symlink swaps of mounted secrets.
+package final class CertificateStore: Sendable {
+    package struct Status: Sendable {
+        /// The earliest expiry in the endpoint's own chain, in Unix seconds.
+        package let certificateExpiry: Int
+        /// The earliest expiry among the trusted CAs.
+        package let caExpiry: Int
+        package let isReloadFailing: Bool
+    }
+
+    private struct State {
+        var loaded: LoadedCertificates
+        var failure: TLSError?
+        var nextExpiryWarning: Int = 0
+        var hangup: (any DispatchSourceSignal)?
+    }
+
+    private static let pollInterval: DispatchTimeInterval = .seconds(1)
+    private static let expiryWarningSeconds: Int = 3_600
+    private static let queue: DispatchQueue = DispatchQueue(label: "certificates")
+
+    let log: SecurityLog?
+    private let files: CertificateFiles
+    private let nodeAddress: Address?
+    private let state: Mutex<State>
+
+    /// - Parameter nodeAddress: if given, only a node certificate that is valid for this address is accepted.
+    package init(_ files: CertificateFiles, nodeAddress: Address? = nil, log: SecurityLog? = nil) throws(TLSError) {
+        let loaded: LoadedCertificates = try Self.load(LoadedCertificates.Source(files), nodeAddress)
+        self.files = files
+        self.nodeAddress = nodeAddress
+        self.log = log
+        state = Mutex(State(loaded: loaded))
+        poll()
+    }
+
+    var current: LoadedCertificates { state.withLock { $0.loaded } }
+
+    package var status: Status {
+        state.withLock { state in
+            Status(
+                certificateExpiry: state.loaded.chain.map(\.notAfter).min() ?? 0,
+                caExpiry: state.loaded.authorities.map(\.notAfter).min() ?? 0, isReloadFailing: state.failure != nil)
+        }
+    }
+
+    /// Takes over the process's SIGHUP, so it is for programs only.
+    package func reloadOnHangup() {
+        signal(SIGHUP, SIG_IGN)
+        state.withLock { state in
+            let source: any DispatchSourceSignal = DispatchSource.makeSignalSource(signal: SIGHUP, queue: Self.queue)
+            source.setEventHandler { @Sendable [weak self] in self?.reload(isForced: true) }
+            source.resume()
+            state.hangup = source
+        }
+    }
+
+    private static func load(_ source: LoadedCertificates.Source, _ node: Address?) throws(TLSError)
+        -> LoadedCertificates
+    {
+        let loaded: LoadedCertificates = try LoadedCertificates(source)
+        if let node { try loaded.validate(asNodeAt: node) }
+        return loaded
+    }
+
+    private func poll() {
+        warnOfExpiry()
+        Self.queue.asyncAfter(deadline: .now() + Self.pollInterval) { [weak self] in
+            self?.reload(isForced: false)
+            self?.poll()
+        }
+    }
+
+    private func reload(isForced: Bool) {
+        do throws(TLSError) {
+            let source: LoadedCertificates.Source = try LoadedCertificates.Source(files)
+            guard isForced || source != current.source else { return state.withLock { $0.failure = nil } }
+            let loaded: LoadedCertificates = try Self.load(source, nodeAddress)
+            state.withLock { ($0.loaded, $0.failure, $0.nextExpiryWarning) = (loaded, nil, 0) }
+            log?.info("reloaded the TLS certificates; trusted CAs: \(loaded.authorities.count)")
+        } catch {
+            let previous: TLSError? = state.withLock { exchange(&$0.failure, with: error) }
+            if isForced || previous != error { log?.warning("keeping the previous TLS certificates: \(error)") }
+        }
+    }
+
+    private func warnOfExpiry() {
+        let now: Int = CertificateSummary.now
+        guard let log, state.withLock({ now >= $0.nextExpiryWarning }) else { return }
+        let loaded: LoadedCertificates = current
+        for (path, certificates) in [(files.own?.certificate ?? "", loaded.chain), (files.ca, loaded.authorities)] {
+            guard let due: CertificateSummary = certificates.first(where: { $0.expiresSoon(at: now) }) else { continue }
+            let problem: String = due.validityProblem(at: now) ?? "expires on \(due.expiryText); renew it"
+            log.warning("a certificate in \(path) \(problem)")
+            state.withLock { $0.nextExpiryWarning = now + Self.expiryWarningSeconds }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+internal import Keyspace
+internal import NIOCore
+internal import NIOEmbedded
+internal import NIOSSL
+
+/// One validated version of an endpoint's files.
+struct LoadedCertificates: Sendable {
+    struct Source: Equatable {
+        let ca: PEMFile
+        private(set) var certificate: PEMFile?
+        private(set) var key: PEMFile?
+
+        init(_ files: CertificateFiles) throws(TLSError) {
+            ca = try PEMFile(files.ca)
+            if let own: CertificateFiles.Pair = files.own {
+                certificate = try PEMFile(own.certificate)
+                key = try PEMFile(own.key)
+            }
+        }
+    }
+
+    let source: Source
+    let authorities: [CertificateSummary]
+    /// The endpoint's own certificate first; empty if it has none.
+    let chain: [CertificateSummary]
+    let client: NIOSSLContext
+    let grpcServer: NIOSSLContext
+    /// For HTTP/1.1 and Redis, which need no ALPN.
+    let server: NIOSSLContext
+
+    init(_ source: Source) throws(TLSError) {
+        let roots: [NIOSSLCertificate] = try source.ca.certificates()
+        let own: [NIOSSLCertificate] = try source.certificate?.certificates() ?? []
+        let path: String = source.certificate?.path ?? source.ca.path
+        self.source = source
+        authorities = roots.map(CertificateSummary.init)
+        chain = own.map(CertificateSummary.init)
+        if let problem: String = chain.first?.validityProblem() {
+            throw TLSError("the certificate in \(path) \(problem)")
+        }
+        let problems: [String] = authorities.compactMap { $0.validityProblem() }
+        if problems.count == roots.count { throw TLSError("the CA certificate in \(source.ca.path) \(problems[0])") }
+
+        var configuration: TLSConfiguration = Self.baseConfiguration
+        configuration.trustRoots = .certificates(roots)
+        configuration.certificateChain = own.map { .certificate($0) }
+        if let key: PEMFile = source.key { configuration.privateKey = .privateKey(try key.privateKey()) }
+        do {
+            configuration.applicationProtocols = ["h2"]
+            client = try NIOSSLContext(configuration: configuration)
+            configuration.certificateVerification = .optionalVerification
+            grpcServer = try NIOSSLContext(configuration: configuration)
+            configuration.applicationProtocols = []
+            // Browsers would otherwise offer the user every certificate that they hold.
+            configuration.sendCANameList = true
+            server = try NIOSSLContext(configuration: configuration)
+        } catch NIOSSLError.failedToLoadPrivateKey {
+            throw TLSError("the key in \(source.key?.path ?? "") does not match the first certificate in \(path)")
+        } catch {
+            throw TLSError("can't use \(path): \(error)")
+        }
+    }
+
+    private static var baseConfiguration: TLSConfiguration {
+        var configuration: TLSConfiguration = .makeClientConfiguration()
+        configuration.minimumTLSVersion = .tlsv12
+        configuration.cipherSuites = "ECDHE+AESGCM:ECDHE+CHACHA20"
+        // The default list lacks P-521 and Ed25519, and includes SHA-1.
+        configuration.verifySignatureAlgorithms = [
+            .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
+            .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+        ]
+        // An evicted or dead peer must not keep its descriptor by withholding close_notify.
+        configuration.shutdownTimeout = .zero
+        return configuration
+    }
+
+    var isNode: Bool { chain.first?.identity == .node }
+
+    func clientHandler(for endpoint: Address) throws -> NIOSSLClientHandler {
+        // SNI carries no IP addresses. Without a name, NIOSSL verifies the socket's address.
+        let isNumeric: Bool = (try? SocketAddress(ipAddress: endpoint.host, port: 0)) != nil
+        return try NIOSSLClientHandler(context: client, serverHostname: isNumeric ? nil : endpoint.host)
+    }
+
+    /// Runs a handshake with itself in memory, so that the certificate meets the same verifier as at a peer.
+    func validate(asNodeAt endpoint: Address) throws(TLSError) {
+        let subject: String = "the certificate in \(source.certificate?.path ?? "")"
+        guard isNode else { throw TLSError("\(subject) \(HandshakeDiagnosis.notANode)") }
+        let caller: EmbeddedChannel = EmbeddedChannel()
+        let listener: EmbeddedChannel = EmbeddedChannel(handler: NIOSSLServerHandler(context: grpcServer))
+        defer {
+            for channel in [caller, listener] {
+                channel.close(promise: nil)
+                channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+            }
+        }
+        do {
+            try caller.pipeline.syncOperations.addHandler(clientHandler(for: endpoint))
+            let address: SocketAddress =
+                try (try? SocketAddress(ipAddress: endpoint.numericHost, port: 0))
+                ?? SocketAddress(ipAddress: "0.0.0.0", port: 0)
+            for channel in [listener, caller] {
+                channel.remoteAddress = address
+                channel.connect(to: address, promise: nil)
+            }
+            while let request: ByteBuffer = try caller.readOutbound() {
+                try listener.writeInbound(request)
+                while let reply: ByteBuffer = try listener.readOutbound() { try caller.writeInbound(reply) }
+            }
+        } catch {
+            let diagnosis: HandshakeDiagnosis = HandshakeDiagnosis(
+                subject: subject, certificate: chain.first, caPath: source.ca.path, host: endpoint.host)
+            throw TLSError(diagnosis.cause(of: error) ?? "\(subject) can't be used: \(error)")
+        }
+    }
+}

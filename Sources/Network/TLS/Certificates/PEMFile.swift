@@ -1,0 +1,50 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import NIOSSL
+
+/// The content of a PEM file, without byte order marks, indentation, blank lines and carriage returns.
+struct PEMFile: Equatable {
+    private static let bytesMax: Int = 4 << 20
+
+    let path: String
+    let text: String
+
+    init(_ path: String) throws(TLSError) {
+        var status: stat = stat()
+        guard stat(path, &status) == 0, access(path, R_OK) == 0 else {
+            throw TLSError("can't read \(path): \(String(cString: strerror(errno)))")
+        }
+        // A pipe could not be read again for a reload.
+        guard status.st_mode & S_IFMT == S_IFREG, status.st_size <= Self.bytesMax,
+            let data: Data = FileManager.default.contents(atPath: path)
+        else { throw TLSError("can't read \(path): give a regular file of at most \(Self.bytesMax >> 20) MiB") }
+        // PEM is ASCII, so this also decodes UTF-16.
+        let ascii: [UInt8] = Array(data).filter { $0 != 0 && $0 < 0x80 }
+        var normalized: [UInt8] = []
+        for line in ascii.split(whereSeparator: { $0 == 0x0A || $0 == 0x0D }) {
+            guard let last: Int = line.lastIndex(where: { $0 > 0x20 }) else { continue }
+            normalized += line[...last].drop { $0 <= 0x20 }
+            normalized.append(0x0A)
+        }
+        self.path = path
+        // `cat` joins two markers if the first file lacks a final newline.
+        text = String(decoding: normalized, as: UTF8.self).replacing("----------", with: "-----\n-----")
+    }
+
+    /// Never empty.
+    func certificates() throws(TLSError) -> [NIOSSLCertificate] {
+        guard !text.isEmpty, let found: [NIOSSLCertificate] = try? NIOSSLCertificate.fromPEMBytes(Array(text.utf8)),
+            !found.isEmpty
+        else { throw TLSError("\(path) is not a complete PEM certificate file; convert DER with `openssl x509`") }
+        return found
+    }
+
+    func privateKey() throws(TLSError) -> NIOSSLPrivateKey {
+        guard !text.contains("BEGIN ENCRYPTED"), !text.contains(",ENCRYPTED") else {
+            throw TLSError("the key in \(path) is encrypted; remove its passphrase with `openssl pkey`")
+        }
+        guard !text.isEmpty, let key: NIOSSLPrivateKey = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem)
+        else { throw TLSError("\(path) contains no PEM private key; give an RSA, ECDSA or Ed25519 key") }
+        return key
+    }
+}

@@ -1,0 +1,1 @@
+public func report(_ value: String?) { print("read: \(value ?? "nothing")") }
