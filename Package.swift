@@ -89,6 +89,11 @@ var targets: [Target] = [
     .target(name: "Keyspace", dependencies: ["Bytes", "Identifiers", "FlotillaTelemetry"], swiftSettings: settings),
     .testTarget(name: "KeyspaceTests", dependencies: ["Bytes", "Keyspace"], swiftSettings: tests),
 
+    // Key semantics: commands, their log encoding and their execution on rows. Pure.
+    .target(
+        name: "FlotillaDataModel", dependencies: ["Bytes", "Keyspace"], path: "Sources/DataModel",
+        swiftSettings: settings),
+
     // What a client decides: whom to ask, how often, when to wait, and what can be said at the end. Pure.
     .target(
         name: "FlotillaClientCore", dependencies: ["Bytes", "Keyspace"], path: "Sources/Client/Core",
@@ -161,23 +166,29 @@ var targets: [Target] = [
 
     // What Redis' clients say and hear. Pure.
     .target(
-        name: "FlotillaRESP", dependencies: ["Bytes", "Keyspace"], path: "Sources/Network/RESP", swiftSettings: settings
+        name: "FlotillaRESP", dependencies: ["FlotillaDataModel", "Bytes", "Keyspace"], path: "Sources/Network/RESP",
+        swiftSettings: settings
     ),
     // What scripts/fuzz has libFuzzer call.
     .target(
-        name: "FlotillaRedisFuzz", dependencies: ["Keyspace", "FlotillaRESP"], path: "Tests/Fuzz",
+        name: "FlotillaRedisFuzz", dependencies: ["FlotillaDataModel", "Keyspace", "FlotillaRESP"], path: "Tests/Fuzz",
         swiftSettings: settings),
     .testTarget(
-        name: "RESPTests", dependencies: ["Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"], swiftSettings: tests),
+        name: "RESPTests", dependencies: ["FlotillaDataModel", "Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"],
+        swiftSettings: tests),
 
     // The shard map, the group machine, sessions and migration, all pure.
     .target(
-        name: "FlotillaSharding", dependencies: ["Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry"],
+        name: "FlotillaSharding",
+        dependencies: ["FlotillaDataModel", "Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry"],
         path: "Sources/Sharding",
         swiftSettings: settings),
     .testTarget(
         name: "ShardingTests",
-        dependencies: ["Keyspace", "Bytes", "FlotillaSharding", "RaftLog", "Engines", "FlotillaTelemetry"],
+        dependencies: [
+            "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaSharding", "RaftLog", "Engines",
+            "FlotillaTelemetry",
+        ],
         swiftSettings: tests),
 
     // What the dashboard makes of what the cluster's nodes say, pure.
@@ -192,7 +203,9 @@ var targets: [Target] = [
     // A seeded group of replica drivers under virtual time, and a whole cluster.
     .target(
         name: "FlotillaSimulator",
-        dependencies: ["Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
+        dependencies: [
+            "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
+        ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
     .executableTarget(
@@ -205,7 +218,8 @@ var targets: [Target] = [
 
     // Offline tools: stopped directories, snapshots, backups.
     .target(
-        name: "FlotillaInspect", dependencies: ["Bytes", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
+        name: "FlotillaInspect",
+        dependencies: ["FlotillaDataModel", "Bytes", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
         path: "Sources/Inspect", swiftSettings: settings),
     // What all commands share: exit codes, notes, forms of output.
     .target(
@@ -222,7 +236,8 @@ var targets: [Target] = [
     .target(
         name: "FlotillaInspectFixtures",
         dependencies: [
-            "FlotillaInspect", "FlotillaEngineFaults", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
+            "FlotillaDataModel", "FlotillaInspect", "FlotillaEngineFaults", "Engines", "Keyspace", "RaftLog",
+            "FlotillaSharding",
         ],
         path: "Tests/InspectFixtures", swiftSettings: settings),
     .executableTarget(
@@ -240,7 +255,8 @@ var targets: [Target] = [
     .testTarget(
         name: "InspectTests",
         dependencies: [
-            "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "snapshot-tool", "FlotillaEngineFaults",
+            "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "snapshot-tool",
+            "FlotillaEngineFaults",
             "Engines",
             "RaftLog", "FlotillaSharding",
         ],
@@ -257,7 +273,8 @@ var targets: [Target] = [
     .testTarget(
         name: "DirectoryTests",
         dependencies: [
-            "FlotillaRestoreCommands", "FlotillaInspect", "Engines", "RaftLog", "RaftHost", "FlotillaSharding",
+            "FlotillaDataModel", "FlotillaRestoreCommands", "FlotillaInspect", "Engines", "RaftLog", "RaftHost",
+            "FlotillaSharding",
             "Keyspace", argumentParser,
         ],
         swiftSettings: tests),
@@ -351,6 +368,7 @@ if !coreOnly {
         .target(
             name: "FlotillaServer",
             dependencies: [
+                "FlotillaDataModel",
                 "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
                 "RaftHost", "RaftLog",
@@ -363,7 +381,8 @@ if !coreOnly {
         .testTarget(
             name: "ServerTests",
             dependencies: [
-                grpcCore, "FlotillaAdmission", "Keyspace", "Bytes", "FlotillaServer", "FlotillaHTTPService", "RaftLog",
+                "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes", "FlotillaServer",
+                "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
                 "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),

@@ -25,38 +25,6 @@ extension FlotillaClient {
         return outcome
     }
 
-    /// The same for an event loop.
-    ///
-    /// - Parameters:
-    ///   - stamp: of who numbers his writes himself; without one it is a session of this client's.
-    ///   - done: called once, on any thread, and perhaps before this returns.
-    package func transact(
-        _ transaction: KvTransaction, _ stamp: SessionStamp?,
-        done: @escaping @Sendable (Result<KvOutcome, ClientError>) -> Void
-    ) {
-        if let flaw = transaction.flaw ?? stamp?.flaw { return done(.failure(ClientError(.invalidArgument, flaw))) }
-        let (key, end) = (transaction.steps[0].key, ClientClock.now + options.deadline)
-        let call =
-            stamp == nil
-            ? KvCall(.key(key), isWrite: !transaction.isRead, end: end)
-            : KvCall(.key(key), isWrite: false, changes: true, end: end)
-        carryOut(call) {
-            .transact(transaction, stamp ?? $0)
-        } done: { result in
-            switch result {
-            case .success(.transacted(let outcome)): done(.success(outcome))
-            case .success: done(.failure(Self.confused))
-            case .failure(let error): done(.failure(error))
-            }
-        }
-    }
-
-    /// One page of one shard.
-    package func page(_ scan: KvScan) async throws(ClientError) -> (pairs: [KvPair], more: Bool) {
-        guard case .page(let pairs, let more) = try await ask(.scan(scan), of: scan.shard) else { throw Self.confused }
-        return (pairs, more)
-    }
-
     /// Sets a value that is there for so long, by the time of its shard. What isn't longer than nothing removes the key.
     public func put(_ key: [UInt8], _ value: [UInt8], for lifetime: Duration) async throws(ClientError) {
         let time = KeyLifetime.lasts(lifetime.wholeMilliseconds)

@@ -20,6 +20,8 @@ public struct KvRequest: Sendable, Equatable {
     /// 0: the client doesn't say.
     public var cluster: UInt64
     public var operation: Operation
+    /// Asks a node that does not serve the key to forward the request instead of returning a redirect.
+    public var forward: Bool = false
 
     public init(id: UInt64, config: UInt64 = 0, cluster: UInt64 = 0, _ operation: Operation) {
         self.id = id

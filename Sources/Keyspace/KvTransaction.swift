@@ -5,6 +5,8 @@ public struct KvTransaction: Sendable, Equatable {
     public var steps: [KeyStep]
     /// If one of them doesn't come about, none does. A delete without a condition always comes about.
     public var isAllOrNothing: Bool
+    /// Between nodes: forwarded commands in their log encoding, which replace the other fields.
+    package var encodedBatch: [UInt8] = []
 
     public init(_ steps: [KeyStep], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
         self.steps = steps
@@ -22,7 +24,7 @@ public struct KvTransaction: Sendable, Equatable {
     public var addsData: Bool { steps.contains { $0.action.addsData } }
     /// As `KvRequest.payloadBytes`.
     public var payloadBytes: Int {
-        steps.reduce(0) { $0 + $1.key.count + $1.action.payloadBytes + 16 }
+        steps.reduce(encodedBatch.count) { $0 + $1.key.count + $1.action.payloadBytes + 16 }
             + guards.reduce(0) { $0 + $1.key.count + $1.condition.payloadBytes + 16 }
     }
 }

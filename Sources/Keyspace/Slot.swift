@@ -9,7 +9,11 @@ public enum Slot {
 
     /// The shard of a key, 0..<shardCount.
     public static func shard(of key: UnsafeRawBufferPointer, shardCount: Int) -> ShardID {
-        ShardID(clamping: of(key) * shardCount / Limits.slotCount)
+        shard(ofSlot: of(key), shardCount: shardCount)
+    }
+
+    package static func shard(ofSlot slot: Int, shardCount: Int) -> ShardID {
+        ShardID(clamping: slot * shardCount / Limits.slotCount)
     }
 
     public static func shard(of key: [UInt8], shardCount: Int) -> ShardID {

@@ -12,6 +12,7 @@ public final class ControllerNode: Sendable {
     private let node: Node<ControllerMachine>
     private let listener: GRPCListener
     private let http: HTTPListener?
+    private let forwarder: Forwarder
     private let tasks: [Task<Void, Never>]
     private let desk: ControllerDesk
 
@@ -32,13 +33,16 @@ public final class ControllerNode: Sendable {
         let monitor = ControllerMonitor(node: node)
         let desk = ControllerDesk(node: node) { await activator.activateInitialVersion() }
         self.desk = desk
+        let pipeline: RequestPipeline = RequestPipeline(group: nil, options: options) { node.clusterID }
+        forwarder = pipeline.forwarder
         let status = StatusService(node: node) { _, _, _ in }
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
                 ControllerService(node: node, desk: desk, monitor: monitor),
-                status, UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
+                status, KvService(handler: pipeline),
+                UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
@@ -69,6 +73,7 @@ public final class ControllerNode: Sendable {
         for task in tasks { task.cancel() }
         desk.end()
         http?.stop()
+        forwarder.close()
         let listener = listener
         await node.stop(closesConnections ? { await listener.stop() } : nil)
     }

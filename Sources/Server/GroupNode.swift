@@ -15,6 +15,7 @@ public final class GroupNode: Sendable {
     private let listener: GRPCListener
     private let http: HTTPListener?
     private let redis: RedisListener?
+    private let forwarder: Forwarder
     private let tasks: [Task<Void, Never>]
 
     /// Opens the directory, listens, and comes to life in the background.
@@ -35,10 +36,12 @@ public final class GroupNode: Sendable {
         let target = MoveTarget(node: node)
         let source = MoveSource(node: node)
         let arrivals = ArrivalLog()
-        let front = GroupFront(node: node, source: source, target: target)
+        let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
+        let pipeline: RequestPipeline = RequestPipeline(group: group, options: options) { node.clusterID }
+        forwarder = pipeline.forwarder
         let meters = options.respPort.map { _ in RedisMeters() }
         let status = StatusService(node: node) { status, isExact, shards in
-            try front.complete(&status, isExact: isExact, exactShards: shards)
+            try group.complete(&status, isExact: isExact, exactShards: shards)
             arrivals.complete(&status)
             status.redis = meters?.report
         }
@@ -46,13 +49,15 @@ public final class GroupNode: Sendable {
             endpoint, tls: options.tls,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
-                KvService(handler: front),
+                KvService(handler: pipeline),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
             if let meters {
-                redis = try await front.serveRedis(connectionsMax: descriptors.redis, memory: memory, meters: meters) {
+                redis = try await group.serveRedis(
+                    through: pipeline, connectionsMax: descriptors.redis, memory: memory, meters: meters
+                ) {
                     try await status.status()
                 }
             } else {
@@ -69,7 +74,7 @@ public final class GroupNode: Sendable {
                 do {
                     // Before the replica can serve anything.
                     try await node.updateFence(by: startupMap)
-                    if let fence = node.fence.current { front.note(fence.map) }
+                    if let fence = node.fence.current { group.note(fence.map) }
                     try await node.start(controllers)
                 } catch is CancellationError {
                     return
@@ -77,7 +82,7 @@ public final class GroupNode: Sendable {
                     return node.failToStart(error)
                 }
                 let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
-                    front.note($0)
+                    group.note($0)
                 }
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
@@ -118,6 +123,7 @@ public final class GroupNode: Sendable {
     public func stop(closesConnections: Bool = true) async {
         for task in tasks { task.cancel() }
         http?.stop()
+        forwarder.close()
         redis?.stop()
         let listener = listener
         await node.stop(closesConnections ? { await listener.stop() } : nil)

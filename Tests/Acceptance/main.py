@@ -18,6 +18,7 @@ import engine_checks  # noqa: F401
 import expiry_checks  # noqa: F401
 import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
+import forwarding_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401

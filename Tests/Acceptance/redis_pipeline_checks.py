@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from abort_checks import frozen
 from checks import check
-from harness import Cluster, require
+from harness import Cluster, require, wait_for
 from placement_checks import shard_of
 from redis_checks import NO_ELECTIONS, Line
 
@@ -117,3 +117,40 @@ def pipelined_commands_are_buffered_up_to_the_memory_budget(engine: str) -> None
             while (reply := line.answer()) == b"$" + value:
                 pass
             require(reply.startswith(b"-OOM") and line.answer() == b"(closed)", f"past the budget: {reply[:80]!r}")
+
+
+@check(["mixed"], alone=NO_ELECTIONS)
+def pipelined_reads_and_writes_share_log_entries(engine: str) -> None:
+    with Cluster(engine, groups=(100,), controllers=1, resp=["--resp-proxy"]).up() as cluster:
+        def entries() -> int:
+            return max(node["commitIndex"] for node in cluster.status(100))
+
+        for node in cluster.group(100):
+            before = entries()
+            with Line(node.resp_port) as line:
+                seen = numbers(line, [f"{verb} {node.number}/{i % 50}" for i in range(500) for verb in ("INCR", "GET")])
+                require(seen == [1 + i // 100 for i in range(1_000)], f"wrong replies: {seen}")
+                require(entries() - before < 50, f"500 writes took {entries() - before} log entries")
+                seen = numbers(line, ["INCR t", "PEXPIRE t 60000", "PTTL t", "DEL t"])
+                require(50_000 < seen[2] <= 60_000, f"the TTL in a batch is {seen[2]}")
+        cluster.wait_replicas_agree(100)
+
+
+@check(["mixed"])
+def pipelined_proxy_commands_execute_once_and_in_order_across_a_failover(engine: str) -> None:
+    counts = [0]
+
+    def write(line: Line) -> None:
+        seen = numbers(line, ["INCR n", "GET n"] * 100)
+        require(seen == [counts[-1] + 1 + place // 2 for place in range(200)], f"after {counts[-1]}: {seen}")
+        counts.append(seen[-1])
+
+    with Cluster(engine, controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
+        owner = cluster.query()["shards"][0]
+        with repeating(cluster.group(201 - owner)[0].resp_port, write):
+            for _ in range(3):
+                leader = cluster.leader(owner)
+                leader.kill()
+                leader.start()
+                wait_for("more pipelines", lambda goal=len(counts) + 5: len(counts) >= goal)
+        require(cluster.get("n") == str(counts[-1]), "the counter differs from the last reply")

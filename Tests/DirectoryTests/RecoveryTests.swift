@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaInspect
 import FlotillaSharding
 import Foundation
@@ -151,7 +152,7 @@ import Testing
         try node.run([(.opening, [])])
         try node.run(GroupCommand.adopt(ShardEpoch(shard: 0, epoch: 1), shardCount: 8).encoded)
         let key = try unwrapped((0..<1000).map { "k\($0)" }.first { Slot.shard(of: bytes($0), shardCount: 8) == 5 })
-        let row = (key: ShardRows.userKey(bytes(key)), value: ShardRows.record(bytes("moved")))
+        let row = (key: KeyRows.userKey(bytes(key)), value: KeyRows.record(bytes("moved")))
         var hashes = ShardHashes()
         row.key.withUnsafeBytes { key in row.value.withUnsafeBytes { hashes.user.add(key: key, value: $0) } }
         if isStaged {

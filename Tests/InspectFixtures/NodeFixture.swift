@@ -1,4 +1,5 @@
 public import Engines
+import FlotillaDataModel
 import FlotillaInspect
 import FlotillaSharding
 public import Keyspace
@@ -221,7 +222,7 @@ private final class Node<Machine: StateMachine> {
         var batch = WriteBatch()
         var hashes = ShardHashes()
         for number in 0..<keys {
-            let key = ShardRows.userKey(Array(NodeFixture.key(in: shard.shard, "staged \(number) /").utf8))
+            let key = KeyRows.userKey(Array(NodeFixture.key(in: shard.shard, "staged \(number) /").utf8))
             let record: [UInt8] = [0] + NodeFixture.value(number, 10)
             batch.put(family, key: key, value: record)
             key.withUnsafeBytes { key in

@@ -1,5 +1,6 @@
 import Bytes
 import Engines
+import FlotillaDataModel
 import FlotillaEngineFaults
 import FlotillaInspect
 import FlotillaInspectFixtures
@@ -188,7 +189,7 @@ import Testing
                 let shard0 = try #require(rows.families["shard/0"])
                 switch what {
                 case "key of another shard":
-                    batch.put(shard0, key: ShardRows.userKey(Array(NodeFixture.key(in: 2, "stray").utf8)), value: [0])
+                    batch.put(shard0, key: KeyRows.userKey(Array(NodeFixture.key(in: 2, "stray").utf8)), value: [0])
                     expected = "a key of shard 2: "
                 case "unknown row":
                     batch.put(shard0, key: [0x09], value: [1])
@@ -201,7 +202,7 @@ import Testing
                     expected = "0 open sessions, and the shard's record counts 3"
                 case "staged hash":
                     let staged = try #require(rows.staged["shard/3/2"]?.family)
-                    batch.put(staged, key: ShardRows.userKey(Array(NodeFixture.key(in: 3, "more").utf8)), value: [0])
+                    batch.put(staged, key: KeyRows.userKey(Array(NodeFixture.key(in: 3, "more").utf8)), value: [0])
                     expected = "its content hash differs from its staging record"
                 case "log gap":
                     batch.delete(layout.log, key: bigEndianBytes(rows.applied.position.index - 3))

@@ -1,3 +1,4 @@
+import FlotillaDataModel
 import FlotillaRESP
 import Keyspace
 import Testing
@@ -18,7 +19,7 @@ import Testing
     private func take(_ conversation: inout Conversation, _ line: String) -> (KvTransaction, Conversation.Reading)? {
         let turn = conversation.hear(line.split(separator: " ").map { Array($0.utf8) }).turn
         guard case .take(let transaction, _, let reading) = turn else { return nil }
-        return (transaction, reading)
+        return KvTransaction(transaction).map { ($0, reading) }
     }
 
     @Test func setKnowsAllItsOptions() throws {

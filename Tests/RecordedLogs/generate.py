@@ -128,6 +128,9 @@ def group_log(version):
         log.append((30, bytes(8)))
         write()
         log.extend((20, 17, 0, 2, 1, "watched", 1, since, 1, "watched", 1, "x", 0, 0) for since in (1, 1 << 60))
+        batch = [(0, 0, 1, "b1", 1, "x" * 600, 0, 0), (0, 0, 1, "b1", 0), (0, 0, 1, "b2", 3, "y")] * 2
+        for stamp in ((0,), (1, origin, session())):
+            log.append((20, 24, *stamp, len(batch) - 1, *(encode(*transaction) for transaction in batch)))
     return log + [(9,)] * 20
 
 

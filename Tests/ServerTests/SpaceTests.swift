@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaServer
 import FlotillaSharding
 import Foundation
@@ -10,12 +11,11 @@ import Testing
 @Suite struct SpaceTests {
     /// What makes room must get through when there is none.
     @Test func deletesAreNotRefusedForWantOfRoom() {
-        #expect(!GroupCommand.write(key: [1], .delete, nil).addsData)
-        #expect(!GroupCommand.write(key: [1], .compareAndSet(expected: [1], value: nil), nil).addsData)
-        #expect(!GroupCommand.passTime.addsData)
-        #expect(GroupCommand.write(key: [1], .put(value: []), nil).addsData)
-        #expect(GroupCommand.write(key: [1], .append(value: [1]), nil).addsData)
-        #expect(GroupCommand.write(key: [1], .compareAndSet(expected: nil, value: []), nil).addsData)
+        #expect(!Transaction(key: [1], .delete).traits.contains(.addsData))
+        #expect(!Transaction(key: [1], .compareAndSet(expected: [1], value: nil)).traits.contains(.addsData))
+        #expect(Transaction(key: [1], .put(value: [])).traits.contains(.addsData))
+        #expect(Transaction(key: [1], .append(value: [1])).traits.contains(.addsData))
+        #expect(Transaction(key: [1], .compareAndSet(expected: nil, value: [])).traits.contains(.addsData))
     }
 
     /// Exports and copies that begin together see the same free bytes.

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog

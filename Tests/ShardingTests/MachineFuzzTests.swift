@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Foundation
 import Keyspace
@@ -46,6 +47,19 @@ import Testing
     }
 
     /// A replica stops at an entry that it cannot decode, so even an invalid request must encode to a readable one.
+    @Test func commandsAgreeWithTheReleasedTransactionType() {
+        var source = CommandSource(seed: 5)
+        for _ in 0..<3_000 {
+            let released = source.transaction()
+            let transaction = Transaction(released)
+            #expect(KvTransaction(transaction) == released)
+            #expect((transaction.validationError == nil) == (released.flaw == nil))
+            #expect(transaction.payloadBytes == released.payloadBytes && transaction.isRead == released.isRead)
+            #expect(transaction.traits.contains(.addsData) == released.addsData)
+            #expect(transaction.traits.contains(.returnsValues) == released.readsValues)
+        }
+    }
+
     @Test func everyEncodedCommandDecodes() {
         var source = CommandSource(seed: 5)
         for _ in 0..<2_000 {
@@ -377,7 +391,7 @@ private struct CommandSource {
     }
 
     /// On one key, mostly: others are of another slot.
-    private mutating func transaction() -> KvTransaction {
+    mutating func transaction() -> KvTransaction {
         let own = key()
         if chance(15) { return KvTransaction([KeyStep(own, .set(value: value()))], isAllOrNothing: chance(30)) }
         let steps = (0..<pick([0, 1, 2, 5])).map { _ in KeyStep(chance(90) ? own : key(), action()) }
@@ -427,8 +441,8 @@ private struct CommandSource {
 
 extension GroupCommand {
     fileprivate var put: (key: [UInt8], value: [UInt8], stamp: SessionStamp?, isTransaction: Bool)? {
-        if case .write(let key, .put(let value), let stamp) = self { return (key, value, stamp, false) }
-        guard case .transact(let transaction, let stamp) = self, transaction.guards.isEmpty,
+        if case .write(let key, .put(let value), let stamp) = releasedRequest { return (key, value, stamp, false) }
+        guard case .transact(let transaction, let stamp) = releasedRequest, transaction.guards.isEmpty,
             transaction.steps.count == 1, let step = transaction.steps.first,
             case .set(let value, .always, .endless) = step.action,
             step.key.count <= Limits.keyBytesMax, value.count <= Limits.valueBytesMax

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -130,7 +131,7 @@ import Testing
         let family = try #require(try bench.layout.family(ShardRecord.family(0), in: bench.engine.snapshot()))
         if isDamaged {
             var batch = WriteBatch()
-            batch.put(family, key: ShardRows.userKey(bytes("key7")), value: ShardRows.record(bytes("valuE7")))
+            batch.put(family, key: KeyRows.userKey(bytes("key7")), value: KeyRows.record(bytes("valuE7")))
             try bench.engine.write(batch, durability: .synced)
         }
         let end = try run(.collect(shard, .activated(frozen.hashes)))

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -559,7 +560,7 @@ final class MoveWorld {
                 throw Broken.rule("what was written isn't there")
             }
             contents[shard, default: []].append(
-                (ShardRows.userKey(key), ShardRows.record(bytes("value \(number)"), version: record.version)))
+                (KeyRows.userKey(key), KeyRows.record(bytes("value \(number)"), version: record.version)))
         }
     }
 }

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Testing
 
@@ -8,7 +9,7 @@ import Testing
         let (engine, family) = (MemoryEngine(), FamilyID(2))
         try engine.createFamily(family)
         var batch = WriteBatch()
-        for kind in [ShardRows.session, ShardRows.user] {
+        for kind in [ShardRows.session, KeyRows.user] {
             for rest: [UInt8] in [[], [0], [0, 0], [1], [255]] { batch.put(family, key: [kind] + rest, value: rest) }
         }
         try engine.write(batch, durability: .synced)

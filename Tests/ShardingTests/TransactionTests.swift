@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -454,8 +455,8 @@ import Testing
             let view = try bench.engine.snapshot()
             guard let family = try bench.reader.family(0) else { return (0, 0) }
             try view.scan(family) { key, _ in
-                if key.first == ShardRows.keyEnd { ends += 1 }
-                if key.first == ShardRows.user { users += 1 }
+                if key.first == KeyRows.keyEnd { ends += 1 }
+                if key.first == KeyRows.user { users += 1 }
                 return true
             }
             return (ends, users)

@@ -52,6 +52,11 @@ package struct KvCall: Sendable {
         case askingForMap(pause: Duration?, isAsker: Bool)
     }
 
+    /// For a forwarded request: returns true once its original caller is gone.
+    package var isAbandoned: (@Sendable () -> Bool)?
+    /// The session belongs to the original caller, so errors about it are results.
+    package var relaysSessionErrors: Bool = false
+
     private let subject: Subject
     private let isWrite: Bool
     /// An attempt without an answer may have done something.
@@ -182,6 +187,7 @@ package struct KvCall: Sendable {
 
     private mutating func proceed(_ state: inout ClientState, _ now: Duration) -> Step {
         guard now < end else { return giveUp(&state) }
+        if isAbandoned?() == true { return cancelled(&state) }
         guard let shard = shard(state.routes) else {
             return wantMap(beyond: nil, until: end, pause: nil, &state, now) ?? pause(Self.withoutGroup, &state, now)
         }
@@ -226,6 +232,8 @@ package struct KvCall: Sendable {
         case .invalidArgument: return refusedForGood(.invalidArgument, error.message, &state)
         case .noSpace: return refusedForGood(.noSpace, error.message, &state)
         case .internal: return refusedForGood(.internal, error.message, &state)
+        case .sessionExpired where relaysSessionErrors && !mayHaveRun, .answerForgotten where relaysSessionErrors:
+            return finish(.done(.failed(error)), &state)
         case .sessionExpired: return sessionExpired(error, &state, now)
         case .notLeader:
             denies(ask, hint: error.leader, &state)

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import RaftLog
 
@@ -14,7 +15,7 @@ enum RecordMetadataGuard {
     ) throws(EngineError) -> Bool {
         for (number, name) in header.families.enumerated() where ShardRecord.shard(ofFamily: name) != nil {
             let family = try PortableFamily(families[number], in: "\(directory)/\(number)")
-            let cursor = try family.cursor(lower: [ShardRows.user], upper: [ShardRows.user + 1], reverse: false)
+            let cursor = try family.cursor(lower: [KeyRows.user], upper: [KeyRows.user + 1], reverse: false)
             while let flags = try cursor.next({ _, record in record.first ?? 0 }) {
                 if flags != 0 { return true }
             }

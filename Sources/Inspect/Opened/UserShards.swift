@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
@@ -17,11 +18,11 @@ public struct RecordSelection: Sendable {
 public struct UserRecord {
     let bytes: UnsafeRawBufferPointer
 
-    public var value: UnsafeRawBufferPointer { ShardRows.value(ofRecord: bytes) }
+    public var value: UnsafeRawBufferPointer { KeyRows.value(ofRecord: bytes) }
     /// When the key ends, in Unix milliseconds; `nil`: it doesn't.
-    public var end: UInt64? { ShardRows.end(ofRecord: bytes) }
+    public var end: UInt64? { KeyRows.end(ofRecord: bytes) }
     /// 0: it was written before there were versions.
-    public var version: UInt64 { ShardRows.version(ofRecord: bytes) }
+    public var version: UInt64 { KeyRows.version(ofRecord: bytes) }
 }
 
 /// The same for who keeps it.
@@ -46,7 +47,7 @@ public struct UserShard {
         prefix: [UInt8] = [], _ progress: ReadProgress = ReadProgress(),
         _ body: (_ key: UnsafeRawBufferPointer, _ record: UserRecord) -> Bool
     ) throws(EngineError) {
-        let lower = ShardRows.userKey(prefix)
+        let lower = KeyRows.userKey(prefix)
         try group.scan(family.family, family.name, lower: lower, upper: successor(ofPrefix: lower), progress) {
             key, record in
             body(UnsafeRawBufferPointer(rebasing: key.dropFirst()), UserRecord(bytes: record))
@@ -55,7 +56,7 @@ public struct UserShard {
 
     /// What a key has; `nil` if the shard lacks it.
     public func get(_ key: [UInt8]) throws(EngineError) -> UserValue? {
-        try group.view.get(family.family, key: ShardRows.userKey(key)).map(KeyRecord.init(row:)).map { record in
+        try group.view.get(family.family, key: KeyRows.userKey(key)).map(KeyRecord.init(row:)).map { record in
             UserValue(value: record.value, end: record.end, version: record.version)
         }
     }

@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
@@ -96,10 +97,18 @@ public struct EntryReport: Encodable, Sendable {
             epoch = shard.epoch
         }
         switch command {
-        case .write(let key, let operation, let stamp):
-            self.key = key
+        case .execute(let batch, let stamp):
             session = stamp.map { BytesText.hex($0.token) }
             sequence = stamp?.sequence
+            key = batch.first.commands.first?.key
+            guard case .write(_, let operation, _)? = command.releasedRequest else {
+                (action, valueBytes) = (batch.count > 1 ? "batch" : "transact", batch.payloadBytes)
+                detail =
+                    batch.count > 1
+                    ? "\(batch.count) transactions"
+                    : "\(batch.first.commands.count) steps\(batch.first.isAllOrNothing ? ", all or nothing" : "")"
+                return
+            }
             switch operation {
             case .put(let value): (action, valueBytes) = ("put", value.count)
             case .append(let value): (action, valueBytes) = ("append", value.count)
@@ -109,13 +118,6 @@ public struct EntryReport: Encodable, Sendable {
                 let condition = expected.map { "it has \($0.count) bytes as given" } ?? "it is absent"
                 detail = value == nil ? "delete if \(condition)" : "if \(condition)"
             }
-        case .transact(let transaction, let stamp):
-            action = "transact"
-            session = stamp.map { BytesText.hex($0.token) }
-            sequence = stamp?.sequence
-            self.key = transaction.steps.first?.key
-            valueBytes = transaction.payloadBytes
-            detail = "\(transaction.steps.count) steps\(transaction.isAllOrNothing ? ", all or nothing" : "")"
         case .adopt(let shard, let count):
             step("adopt", shard)
             detail = "of \(count) shards"

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import RaftLog
 
@@ -65,7 +66,7 @@ public struct ShardContents: Encodable, Sendable {
         init(biggest: Int) { self.biggest = Biggest(limit: biggest) }
 
         func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-            guard key.first == ShardRows.user else {
+            guard key.first == KeyRows.user else {
                 if key.first == ShardRows.session { sessions += 1 }
                 hashes.session.add(key: key, value: value)
                 return
@@ -74,7 +75,7 @@ public struct ShardContents: Encodable, Sendable {
             if minKey == nil { minKey = Array(key.dropFirst()) }
             _ = last.advance(to: key)
             keys += 1
-            let valueBytes = ShardRows.value(ofRecord: value).count
+            let valueBytes = KeyRows.value(ofRecord: value).count
             bytes += UInt64(key.count - 1 + valueBytes)
             biggest.add(key, valueBytes)
         }

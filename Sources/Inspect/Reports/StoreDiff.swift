@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Glibc
 public import Keyspace
@@ -144,7 +145,7 @@ public struct DiffReport: Encodable, Sendable, Equatable {
         init(_ shard: UserShard?, _ prefix: [UInt8], _ progress: ReadProgress) throws(EngineError) {
             self.progress = progress
             if let shard {
-                let lower = ShardRows.userKey(prefix)
+                let lower = KeyRows.userKey(prefix)
                 place = shard.group.place(of: shard.family.family, shard.family.name)
                 cursor = try shard.group.view.cursor(
                     shard.family.family, lower: lower, upper: successor(ofPrefix: lower), reverse: false)
@@ -189,14 +190,14 @@ public struct DiffReport: Encodable, Sendable, Equatable {
         func hasSameValue(as other: Run) -> Bool {
             value.withUnsafeBytes { own in
                 other.value.withUnsafeBytes { other in
-                    ShardRows.end(ofRecord: own) == ShardRows.end(ofRecord: other)
-                        && ShardRows.value(ofRecord: own).elementsEqual(ShardRows.value(ofRecord: other))
+                    KeyRows.end(ofRecord: own) == KeyRows.end(ofRecord: other)
+                        && KeyRows.value(ofRecord: own).elementsEqual(KeyRows.value(ofRecord: other))
                 }
             }
         }
 
         /// Of the value alone.
-        var valueBytes: Int { value.withUnsafeBytes { ShardRows.value(ofRecord: $0).count } }
+        var valueBytes: Int { value.withUnsafeBytes { KeyRows.value(ofRecord: $0).count } }
 
         func difference(_ shard: ShardID, _ kind: Difference.Kind) -> Difference {
             Difference(

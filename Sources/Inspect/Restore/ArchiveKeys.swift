@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
@@ -127,7 +128,7 @@ public final class ArchiveKeys {
             let record = try cursor.next { key, record in
                 Record(
                     position: Position(shard: shard.shard, key: Array(key.dropFirst())),
-                    value: Array(ShardRows.value(ofRecord: record)), end: ShardRows.end(ofRecord: record))
+                    value: Array(KeyRows.value(ofRecord: record)), end: KeyRows.end(ofRecord: record))
             }
             if let record { return record }
             self.cursor = nil
@@ -141,7 +142,7 @@ extension UserShard {
     /// Runs over the records from a key on that begin with a prefix.
     fileprivate func cursor(prefix: [UInt8], from key: [UInt8]) throws(EngineError) -> any Cursor {
         try group.view.cursor(
-            family.family, lower: ShardRows.userKey(key), upper: successor(ofPrefix: ShardRows.userKey(prefix)),
+            family.family, lower: KeyRows.userKey(key), upper: successor(ofPrefix: KeyRows.userKey(prefix)),
             reverse: false)
     }
 }

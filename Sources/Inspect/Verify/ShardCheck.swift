@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -26,9 +27,9 @@ final class ShardCheck {
 
     @inline(__always)
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        if key.count > 1, key[0] == ShardRows.user {
+        if key.count > 1, key[0] == KeyRows.user {
             let userKey = UnsafeRawBufferPointer(rebasing: key[1...])
-            if Slot.shard(of: userKey, shardCount: shardCount) == shard, ShardRows.isEndlessRecord(value),
+            if Slot.shard(of: userKey, shardCount: shardCount) == shard, KeyRows.isEndlessRecord(value),
                 userKey.count <= Limits.keyBytesMax
             {
                 return
@@ -39,21 +40,21 @@ final class ShardCheck {
 
     private func addOther(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         switch key.first {
-        case ShardRows.user:
+        case KeyRows.user:
             let userKey = UnsafeRawBufferPointer(rebasing: key.dropFirst())
             guard userKey.count > 0, userKey.count <= Limits.keyBytesMax else {
                 return wrong(userKey, "a key of \(userKey.count) bytes")
             }
-            guard ShardRows.isRecord(value) else { return wrong(userKey, "a record with unknown flags") }
+            guard KeyRows.isRecord(value) else { return wrong(userKey, "a record with unknown flags") }
             let home = Slot.shard(of: userKey, shardCount: shardCount)
             guard home == shard else { return wrong(userKey, "a key of shard \(home)") }
-            if ShardRows.end(ofRecord: value) != nil {
+            if KeyRows.end(ofRecord: value) != nil {
                 endingKeys.add(key: userKey, value: UnsafeRawBufferPointer(rebasing: value[1..<9]))
             }
-        case ShardRows.keyEnd where key.count > 9:
+        case KeyRows.keyEnd where key.count > 9:
             keyEnds.add(
                 key: UnsafeRawBufferPointer(rebasing: key[9...]), value: UnsafeRawBufferPointer(rebasing: key[1..<9]))
-        case ShardRows.padding where key.count > 1: break
+        case KeyRows.padding where key.count > 1: break
         case ShardRows.session where key.count == 17:
             guard let row = try? SessionRow(encoded: Array(value)) else {
                 return wrong(key, "a session row that can't be read")

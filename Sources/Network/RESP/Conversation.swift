@@ -1,4 +1,5 @@
 internal import Bytes
+public import FlotillaDataModel
 public import Keyspace
 
 /// What has been said on one connection, and what becomes of the next command. Pure: whoever has the socket and the node carries
@@ -22,10 +23,12 @@ public struct Conversation: Sendable {
         /// For the node, once a transaction has been carried out: by the places in its list that their answers take.
         public var questions: [Int: NodeQuestion] { if case .whole(_, let questions) = form { questions } else { [:] } }
 
-        public func callAsFunction(_ outcome: KvOutcome) -> RESPValue {
+        public func callAsFunction(_ outcome: KvOutcome) -> RESPValue { self(outcome.answers[...], time: outcome.time) }
+
+        public func callAsFunction(_ results: ArraySlice<KeyAnswer>, time: UInt64) -> RESPValue {
             switch form {
-            case .command(let reading): reading(outcome.answers[...], outcome.time)
-            case .whole(let reading, _): reading(outcome)
+            case .command(let reading): reading(results, time)
+            case .whole(let reading, _): reading(KvOutcome(Array(results), time: time))
             }
         }
     }
@@ -35,11 +38,11 @@ public struct Conversation: Sendable {
         /// Nothing is answered.
         case silence
         /// - Parameter stamp: with which it may be sent again, if its client has said so.
-        case take(KvTransaction, SessionStamp?, Reading)
+        case take(Transaction, SessionStamp?, Reading)
         /// Transactions that have nothing to do with each other, and are answered as one. Only where a node answers for all keys.
         case scatter([Part], Reading)
         /// The keys as they are now are to be told with `watches`.
-        case watch(KvTransaction)
+        case watch(Transaction)
         case ask(NodeQuestion)
         /// A transaction without keys, of which only the questions are left to be answered.
         case complete(Reading)
@@ -60,7 +63,7 @@ public struct Conversation: Sendable {
 
     /// What a command asks for in one slot, and the places of its answers among those of the whole command.
     public struct Part: Sendable {
-        public var transaction: KvTransaction
+        public var transaction: Transaction
         public var places: [Int]
     }
 
@@ -75,8 +78,8 @@ public struct Conversation: Sendable {
         var reading: Command.Reading
     }
 
-    private struct Transaction: Sendable {
-        var steps: [KeyStep] = []
+    private struct QueuedTransaction: Sendable {
+        var steps: [any KeyCommand] = []
         var commands: [Queued] = []
         var questions: [Int: NodeQuestion] = [:]
         var bytes = 0
@@ -101,7 +104,7 @@ public struct Conversation: Sendable {
     public private(set) var name: [UInt8] = []
     public private(set) var library: (name: [UInt8], version: [UInt8]) = ([], [])
     public private(set) var lastCommand = ""
-    private var transaction: Transaction?
+    private var transaction: QueuedTransaction?
     private var guards: [KeyGuard] = []
     private var replies = ConnectionTurn.Replies.on
     /// This command says itself whether it is answered.
@@ -129,12 +132,15 @@ public struct Conversation: Sendable {
     /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
     public var takesGetsPlainly: Bool { isKnown && transaction == nil && replies == .on && stamp == nil }
 
-    /// Some were carried out without being heard one by one.
-    public mutating func noteGets() { lastCommand = "get" }
+    /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
+    public mutating func decodeGet(_ key: [UInt8]) -> Turn {
+        lastCommand = "get"
+        return .take(Transaction([GetString(key)]), nil, Reading(of: Command.value))
+    }
 
     /// Of what it keeps until a transaction is carried out.
     public var heldBytes: Int {
-        (transaction?.bytes ?? 0) + KvTransaction([], guards: guards).payloadBytes
+        (transaction?.bytes ?? 0) + Transaction([], guards: guards).payloadBytes
     }
 
     /// - Parameter words: the command's name and arguments; at least the name.
@@ -211,7 +217,7 @@ public struct Conversation: Sendable {
                 }
                 return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
             case .take(let steps, let isAllOrNothing, let reading):
-                guard Self.areOfOneSlot(steps) else { return refuse(Self.crossSlot) }
+                guard Transaction(steps).isInOneSlot else { return refuse(Self.crossSlot) }
                 return queue(isAllOrNothing ? Self.checkingFirst(steps) : steps, reading)
             case .turn: break
             }
@@ -222,49 +228,32 @@ public struct Conversation: Sendable {
         case .turn: return .silence
         case .take(let steps, let isAllOrNothing, let reading):
             let answer = Reading(of: reading)
-            guard Self.areOfOneSlot(steps) else {
+            let transaction: Transaction = Transaction(steps, isAllOrNothing: isAllOrNothing)
+            guard transaction.isInOneSlot else {
                 guard isProxied, known.command.mayScatter else { return .say(Self.crossSlot) }
                 guard stamp == nil else { return .say(.error("ERR the keys of a numbered write must be in one slot")) }
                 return Self.scatter(steps, answer)
             }
-            return take(KvTransaction(steps, isAllOrNothing: isAllOrNothing), answer)
+            return take(transaction, answer)
         }
     }
 
-    private mutating func take(_ transaction: KvTransaction, _ reading: Reading) -> Turn {
+    private mutating func take(_ transaction: Transaction, _ reading: Reading) -> Turn {
         .take(transaction, transaction.isRead ? nil : stamp, reading)
     }
 
-    private static func scatter(_ steps: [KeyStep], _ reading: Reading) -> Turn {
+    private static func scatter(_ steps: [any KeyCommand], _ reading: Reading) -> Turn {
         var places: [Int: [Int]] = [:]
         for (place, step) in steps.enumerated() { places[Slot.of(step.key), default: []].append(place) }
         let parts = places.sorted { $0.key < $1.key }.map { _, places in
-            Part(transaction: KvTransaction(places.map { steps[$0] }), places: places)
+            Part(transaction: Transaction(places.map { steps[$0] }), places: places)
         }
         // Before any part is carried out.
-        if let flaw = parts.lazy.compactMap(\.transaction.flaw).first { return .say(.error("ERR \(flaw)")) }
+        if let flaw = parts.lazy.compactMap(\.transaction.validationError).first { return .say(.error("ERR \(flaw)")) }
         return .scatter(parts, reading)
     }
 
     private static let crossSlot = RESPValue.error("CROSSSLOT Keys in request don't hash to the same slot")
-
-    private static func areOfOneSlot(_ steps: [KeyStep]) -> Bool {
-        guard let first = steps.first else { return true }
-        // Most commands have one key.
-        if steps.count == 1 {
-            switch first.action {
-            case .rename, .copy: break
-            default: return true
-            }
-        }
-        let slot = Slot.of(first.key)
-        return steps.allSatisfy { step in
-            switch step.action {
-            case .rename(let other, _), .copy(let other, _): Slot.of(other) == slot && Slot.of(step.key) == slot
-            default: step.key == first.key || Slot.of(step.key) == slot
-            }
-        }
-    }
 
     private static func text(_ bytes: [UInt8], _ limit: Int) -> String {
         String(decoding: bytes.prefix(limit), as: UTF8.self)
@@ -287,7 +276,7 @@ public struct Conversation: Sendable {
     /// An `EXEC` that is refused has ended the transaction all the same.
     private mutating func abort(because reason: String) -> Turn {
         (transaction, guards) = (nil, [])
-        return .say(.error("EXECABORT Transaction discarded because of: \(reason)"))
+        return .say(.error("EXECABORT QueuedTransaction discarded because of: \(reason)"))
     }
 
     // MARK: - The connection
@@ -323,7 +312,7 @@ public struct Conversation: Sendable {
         case .kill(let filter): return .kill(filter)
         case .multi:
             guard transaction == nil else { return .say(.error("ERR MULTI calls can not be nested")) }
-            transaction = Transaction()
+            transaction = QueuedTransaction()
             return .say(.ok)
         case .discard:
             guard transaction != nil else { return .say(.error("ERR DISCARD without MULTI")) }
@@ -337,9 +326,9 @@ public struct Conversation: Sendable {
         case .watch(let keys):
             guard transaction == nil else { return .say(.error("ERR WATCH inside MULTI is not allowed")) }
             guard keys.count <= Self.guardsMax else { return .say(watchNothing()) }
-            let steps = keys.map { KeyStep($0, .read) }
-            guard Self.areOfOneSlot(steps) else { return .say(Self.crossSlot) }
-            return .watch(KvTransaction(steps))
+            let steps = keys.map { GetString($0) }
+            guard Transaction(steps).isInOneSlot else { return .say(Self.crossSlot) }
+            return .watch(Transaction(steps))
         }
     }
 
@@ -417,10 +406,10 @@ public struct Conversation: Sendable {
     // MARK: - Transactions
 
     /// Writes of which all come about or none, among other steps that are taken either way.
-    private static func checkingFirst(_ steps: [KeyStep]) -> [KeyStep] {
+    private static func checkingFirst(_ steps: [any KeyCommand]) -> [any KeyCommand] {
         steps.enumerated().map { place, step in
-            let condition = if case .set(_, let condition, _) = step.action { condition } else { KeyCondition.always }
-            return KeyStep(step.key, .check(condition, orSkip: 2 * steps.count - place - 1))
+            let condition: KeyCondition = (step as? SetString)?.condition ?? .always
+            return CheckKey(step.key, condition, orSkip: 2 * steps.count - place - 1)
         } + steps
     }
 
@@ -431,21 +420,21 @@ public struct Conversation: Sendable {
 
     /// - Parameter bytes: that `reading` keeps.
     private mutating func queue(
-        _ steps: [KeyStep], keeping bytes: Int = 0, asking question: NodeQuestion? = nil,
+        _ steps: [any KeyCommand], keeping bytes: Int = 0, asking question: NodeQuestion? = nil,
         _ reading: @escaping Command.Reading
     ) -> Turn {
         guard var open = transaction else { return .silence }
         // The only one who has its steps.
         transaction = nil
         open.steps += steps
-        open.bytes += KvTransaction(steps).payloadBytes + bytes + 64
+        open.bytes += Transaction(steps).payloadBytes + bytes + 64
         open.questions[open.commands.count] = question
         open.commands.append(Queued(steps: steps.count, reading: reading))
         defer { transaction = open }
         guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax,
             open.questions.count <= Self.questionsMax
         else {
-            open = Transaction(isBroken: true)
+            open = QueuedTransaction(isBroken: true)
             return .say(
                 .error(
                     "ERR the transaction is too large; it has at most \(Self.queueMax) commands, \(Self.questionsMax) of them "
@@ -459,7 +448,7 @@ public struct Conversation: Sendable {
         let guards = guards
         (transaction, self.guards) = (nil, [])
         if open.isBroken {
-            return .say(.error("EXECABORT Transaction discarded because of previous errors."))
+            return .say(.error("EXECABORT QueuedTransaction discarded because of previous errors."))
         }
         let commands = open.commands
         let reading = Reading(asking: open.questions) { outcome in
@@ -471,25 +460,22 @@ public struct Conversation: Sendable {
                     return command.reading(outcome.answers[place..<end], outcome.time)
                 })
         }
-        guard let first = open.steps.first ?? guards.first.map({ KeyStep($0.key, .read) }) else {
+        guard let first = open.steps.first ?? guards.first.map({ GetString($0.key) }) else {
             return open.questions.isEmpty ? .say(reading(KvOutcome([], time: 0))) : .complete(reading)
         }
-        let slot = Slot.of(first.key)
-        guard Self.areOfOneSlot(open.steps), guards.allSatisfy({ Slot.of($0.key) == slot }) else {
-            return .say(Self.crossSlot)
-        }
-        let steps = open.steps.isEmpty ? [first] : open.steps
+        let whole: Transaction = Transaction(open.steps.isEmpty ? [first] : open.steps, guards: guards)
+        guard whole.isInOneSlot else { return .say(Self.crossSlot) }
         return take(
-            KvTransaction(steps, guards: guards),
+            whole,
             Reading(asking: open.questions) { $0.answers.isEmpty ? .nullArray : reading($0) })
     }
 
     /// What the keys of `Turn.watch` have.
     ///
     /// - Returns: what the client hears. Beyond a bound nothing is watched.
-    public mutating func watches(_ transaction: KvTransaction, _ outcome: KvOutcome) -> RESPValue {
+    public mutating func watches(_ transaction: Transaction, _ outcome: KvOutcome) -> RESPValue {
         var known = Set(guards.map(\.key))
-        for (step, answer) in zip(transaction.steps, outcome.answers) {
+        for (step, answer) in zip(transaction.commands, outcome.answers) {
             // What was watched before counts from then on.
             guard known.insert(step.key).inserted else { continue }
             var expected = KeyCondition.absent

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 public import Keyspace
 
 /// A command with keys of several slots, whose parts are asked for wave by wave: how long their answers are is known once the

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import FlotillaTelemetry
 package import Keyspace
 internal import RaftHost
@@ -10,17 +11,14 @@ package final class NodeMetrics: Sendable {
     package enum Operation: Int, CaseIterable, Sendable {
         case get, scan, put, append, delete, compareAndSet, transact
 
-        /// `nil`: housekeeping, which isn't counted.
-        init?(_ operation: KvRequest.Operation) {
-            switch operation {
+        init(_ transaction: Transaction) {
+            switch transaction.form {
             case .get: self = .get
-            case .scan: self = .scan
-            case .write(_, .put, _): self = .put
-            case .write(_, .append, _): self = .append
-            case .write(_, .delete, _): self = .delete
-            case .write(_, .compareAndSet, _): self = .compareAndSet
-            case .transact(let transaction, _): self = transaction.isRead ? .get : .transact
-            case .closeSession, .listSessions: return nil
+            case .put: self = .put
+            case .append: self = .append
+            case .delete: self = .delete
+            case .compareAndSet: self = .compareAndSet
+            case .transaction: self = transaction.isRead ? .get : .transact
             }
         }
 

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
@@ -88,12 +89,12 @@ struct SetAsideFile: ~Copyable {
     }
 
     private static func line(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Line {
-        guard key.first == ShardRows.user, ShardRows.isRecord(value) else {
+        guard key.first == KeyRows.user, KeyRows.isRecord(value) else {
             return Line(kind: "internal", key: Data(key), value: Data(value))
         }
         return Line(
-            kind: "key", key: Data(key.dropFirst()), value: Data(ShardRows.value(ofRecord: value)),
-            expiresAt: ShardRows.end(ofRecord: value), version: ShardRows.version(ofRecord: value))
+            kind: "key", key: Data(key.dropFirst()), value: Data(KeyRows.value(ofRecord: value)),
+            expiresAt: KeyRows.end(ofRecord: value), version: KeyRows.version(ofRecord: value))
     }
 
     private mutating func append(_ line: Line) throws {

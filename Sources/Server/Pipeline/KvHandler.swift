@@ -3,6 +3,7 @@ public import Keyspace
 /// Takes the answers to requests that came together. Never blocks; any thread may call it, any number of times.
 public protocol ResponseSink: AnyObject, Sendable {
     func send(_ response: KvResponse)
+    func caller(of id: UInt64) -> Caller
     /// So many answers wait already for whoever has asked this that no more should be made for now: reads answer "busy" instead.
     func isFull(for id: UInt64) -> Bool
 }

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 package import Keyspace
 package import RaftLog
 
@@ -16,13 +17,13 @@ extension GroupCommand {
         else { return payload }
         guard let time, let bounds = TimeBounds(time) else { return nil }
         if version >= .v3 { return bounds.prefixing(payload) }
-        guard case .transact(let transaction, let session) = command else { return payload }
-        return GroupCommand.transact(bounds.adjust(transaction, at: time.stamp), session).proposal
+        guard case .execute(let batch, let session) = command, batch.count == 1 else { return payload }
+        return GroupCommand.execute(CommandBatch(bounds.adjust(batch.first, at: time.stamp)), session).proposal
     }
 
     private var needsTimeBounds: Bool {
         switch self {
-        case .transact(let transaction, _): transaction.steps.contains { $0.action.expiry != nil }
+        case .execute(let batch, _): (0..<batch.count).contains { batch[$0].commands.contains { $0.expiry != nil } }
         case .activate: true
         default: false
         }

@@ -1,5 +1,6 @@
 public import Bytes
 public import Engines
+public import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
@@ -87,8 +88,8 @@ public struct Activation: Sendable, Equatable {
 
 /// What a shard group's log carries.
 public enum GroupCommand: Sendable, Equatable {
-    case write(key: [UInt8], KeyOperation, SessionStamp?)
-    case transact(KvTransaction, SessionStamp?)
+    /// Key commands. The session belongs to the first key's shard. Several transactions need cluster version 3.
+    case execute(CommandBatch, SessionStamp?)
     /// The client will not use the session again in this shard.
     case closeSession(ShardID, token: [UInt8])
     /// Deletes keys of a shard, the first ones after another one, as many as one entry may.
@@ -121,13 +122,18 @@ public enum GroupCommand: Sendable, Equatable {
     case reset(ShardEpoch)
     case activateVersion(VersionActivation)
 
-    /// A write that needs more room than it frees.
-    public var addsData: Bool {
-        switch self {
-        case .write(_, let operation, _): operation.addsData
-        case .transact(let transaction, _): transaction.addsData
-        default: false
-        }
+    public static func write(key: [UInt8], _ operation: KeyOperation, _ session: SessionStamp?) -> GroupCommand {
+        .execute(CommandBatch(Transaction(key: key, operation)), session)
+    }
+
+    public static func transact(_ transaction: KvTransaction, _ session: SessionStamp?) -> GroupCommand {
+        .execute(CommandBatch(Transaction(transaction)), session)
+    }
+
+    /// The released request that produces this command, if there is one.
+    public var releasedRequest: KvRequest.Operation? {
+        guard case .execute(let batch, let session) = self, batch.count == 1 else { return nil }
+        return batch.first.releasedRequest(session)
     }
 
     public var encoded: [UInt8] { encoded(behind: nil) }
@@ -135,8 +141,7 @@ public enum GroupCommand: Sendable, Equatable {
     /// About how long it becomes, at least: to grow means to copy.
     private var room: Int {
         switch self {
-        case .write(let key, let operation, _): key.count + operation.longestValue.count + 96
-        case .transact(let transaction, _): transaction.payloadBytes + 96
+        case .execute(let batch, _): batch.payloadBytes + 80
         default: 64
         }
     }
@@ -150,32 +155,20 @@ public enum GroupCommand: Sendable, Equatable {
             writer.varint(value.epoch)
         }
         switch self {
-        case .write(let key, let operation, let stamp):
+        case .execute(let batch, let stamp) where batch.first.form != .transaction:
             let origin = stamp?.origin ?? 0
             writer.byte(origin == 0 ? 1 : 10)
-            writer.blob(key)
+            writer.blob(batch.first.key)
             if origin != 0 { writer.fixed32(origin) }
             writer.optional(stamp) { $1.encode(to: &$0) }
-            switch operation {
-            case .put(let value):
-                writer.byte(1)
-                writer.blob(value)
-            case .append(let value):
-                writer.byte(2)
-                writer.blob(value)
-            case .delete: writer.byte(3)
-            case .compareAndSet(let expected, let value):
-                writer.byte(4)
-                writer.optional(expected) { $0.blob($1) }
-                writer.optional(value) { $0.blob($1) }
-            }
-        case .transact(let transaction, let stamp):
-            writer.byte(17)
+            batch.first.commands[0].encode(to: &writer)
+        case .execute(let batch, let stamp):
+            writer.byte(batch.count == 1 ? 17 : 24)
             writer.optional(stamp) { writer, stamp in
                 writer.fixed32(stamp.origin)
                 stamp.encode(to: &writer)
             }
-            transaction.encode(to: &writer)
+            if batch.count == 1 { batch.first.encode(to: &writer) } else { batch.encode(to: &writer) }
         case .adopt(let shard, let shardCount):
             epoch(2, shard)
             writer.varint(shardCount)
@@ -222,7 +215,7 @@ public enum GroupCommand: Sendable, Equatable {
     /// As it is proposed to the log.
     public var proposal: [UInt8] {
         switch self {
-        case .write, .transact: encoded(behind: Self.versioned)
+        case .execute: encoded(behind: Self.versioned)
         default: encoded
         }
     }
@@ -234,9 +227,11 @@ public enum GroupCommand: Sendable, Equatable {
         func epoch(_ reader: inout ByteReader) throws(CodingError) -> ShardEpoch {
             ShardEpoch(shard: ShardID(clamping: try reader.varint()), epoch: try reader.varint())
         }
-        func blob(_ reader: inout ByteReader) throws(CodingError) -> [UInt8] { try reader.blob() }
+
         let tag = try reader.byte()
-        guard encoded.first != Self.versioned || [1, 10, 17].contains(tag) else { throw CodingError("group command") }
+        guard encoded.first != Self.versioned || [1, 10, 17, 24].contains(tag) else {
+            throw CodingError("group command")
+        }
         switch tag {
         case 1, 10:
             let key = try reader.blob()
@@ -244,15 +239,8 @@ public enum GroupCommand: Sendable, Equatable {
             let stamp = try reader.optional { (reader) throws(CodingError) in
                 try SessionStamp(from: &reader, origin: origin)
             }
-            let operation: KeyOperation
-            switch try reader.byte() {
-            case 1: operation = .put(value: try reader.blob())
-            case 2: operation = .append(value: try reader.blob())
-            case 3: operation = .delete
-            case 4: operation = .compareAndSet(expected: try reader.optional(blob), value: try reader.optional(blob))
-            default: throw CodingError("group command")
-            }
-            self = .write(key: key, operation, stamp)
+
+            self = .execute(CommandBatch(try Transaction(key: key, from: &reader)), stamp)
         case 2: self = .adopt(try epoch(&reader), shardCount: Int(clamping: try reader.varint()))
         case 3: self = .freeze(try epoch(&reader), to: GroupID(try reader.varint()))
         case 4: self = .unfreeze(try epoch(&reader))
@@ -272,12 +260,13 @@ public enum GroupCommand: Sendable, Equatable {
         case 23: self = .reset(try epoch(&reader))
         case 15: self = .thaw(try epoch(&reader))
         case 16: self = .expect(try epoch(&reader))
-        case 17:
+        case 17, 24:
             let stamp = try reader.optional { (reader) throws(CodingError) in
                 let origin = try reader.fixed32()
                 return try SessionStamp(from: &reader, origin: origin)
             }
-            self = .transact(try KvTransaction(from: &reader), stamp)
+            self = .execute(
+                tag == 17 ? CommandBatch(try Transaction(from: &reader)) : try CommandBatch(from: &reader), stamp)
         case 18: self = .clear(ShardID(clamping: try reader.varint()), after: try reader.blob())
         default: throw CodingError("group command")
         }
@@ -297,35 +286,6 @@ extension SessionStamp {
         self.init(
             token: try reader.blob(), end: try reader.varint(), sequence: try reader.varint(),
             lowestUnanswered: try reader.varint(), origin: origin)
-    }
-}
-
-/// As a session's row keeps it (docs/reference/formats.md).
-extension KeyReply {
-    /// With the number before it: each is a byte and at most one number of 10.
-    static let encodedBytesMax = 21
-
-    func encode(to writer: inout ByteWriter) {
-        switch self {
-        case .put: writer.byte(0)
-        case .appended(let length):
-            writer.byte(1)
-            writer.varint(length)
-        case .deleted(let existed): writer.byte(existed ? 3 : 2)
-        case .compared(let succeeded): writer.byte(succeeded ? 5 : 4)
-        }
-    }
-
-    init?(code: UInt8, from reader: inout ByteReader) throws(CodingError) {
-        switch code {
-        case 0: self = .put
-        case 1: self = .appended(length: Int(clamping: try reader.varint()))
-        case 2: self = .deleted(existed: false)
-        case 3: self = .deleted(existed: true)
-        case 4: self = .compared(succeeded: false)
-        case 5: self = .compared(succeeded: true)
-        default: return nil
-        }
     }
 }
 

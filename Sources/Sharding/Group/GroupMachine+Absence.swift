@@ -1,5 +1,6 @@
 internal import Bytes
 package import Engines
+internal import FlotillaDataModel
 package import Keyspace
 internal import RaftLog
 
@@ -12,7 +13,7 @@ extension GroupMachine {
     ) {
         guard version >= .v3 else { return }
         let written: LogIndex? = row?.withUnsafeBytes {
-            self.index(ofVersion: ShardRows.version(ofRecord: $0), in: shard)
+            self.index(ofVersion: KeyRows.version(ofRecord: $0), in: shard)
         }
         deletions.record(key, writtenBy: written ?? index)
     }
@@ -23,10 +24,10 @@ extension GroupMachine {
         var bytes: Int = 0
         for watch in guards where watch.absentSince > 0 {
             // An expired key may still have its row.
-            let row: [UInt8] = try context.get(place.family, ShardRows.userKey(watch.key)) ?? []
+            let row: [UInt8] = try context.get(place.family, KeyRows.userKey(watch.key)) ?? []
             bytes += row.count
             guard bytes <= Limits.transactionBytesMax,
-                row.withUnsafeBytes({ ShardRows.version(ofRecord: $0) }) <= watch.absentSince
+                row.withUnsafeBytes({ KeyRows.version(ofRecord: $0) }) <= watch.absentSince
             else { return false }
             keys.append((watch.key, index(ofVersion: watch.absentSince, in: place.shard)))
         }

@@ -1,12 +1,13 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaDataModel
 internal import Keyspace
 internal import RaftLog
 
 /// What users write: single keys, transactions, and keys that end.
 ///
 /// Whether a key has ended is a matter of its shard's time alone, which is the same on every replica. A row that has ended
-/// counts as absent from then on, and goes with a later entry; `ShardRows.keyEnd` tells which are next.
+/// counts as absent from then on, and goes with a later entry; `KeyRows.keyEnd` tells which are next.
 extension GroupMachine {
     /// Keys that one entry removes at most: the others wait for the next one, and so does whoever writes.
     static let keysEndedAtOnce = 4_096
@@ -57,19 +58,19 @@ extension GroupMachine {
         // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
         if try mayEnd(shard, family, in: context) {
             let key = Array(key)
-            let before = try context.get(family, ShardRows.userKey(key)).flatMap(ShardRows.end(ofRecord:))
+            let before = try context.get(family, KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:))
             try setEnd(of: key, nil, after: before, of: shard, in: family, at: place.index, &context)
         }
         try putRow(
-            shard, family, ShardRows.user, key: { $0.bytes.append(contentsOf: key) },
+            shard, family, KeyRows.user, key: { $0.bytes.append(contentsOf: key) },
             value: {
-                ShardRows.appendHead(end: nil, version: place.version, to: &$0.bytes)
+                KeyRows.appendHead(end: nil, version: place.version, to: &$0.bytes)
                 $0.bytes.append(contentsOf: value)
             }, at: place.index, in: &context)
         return .success(.put)
     }
 
-    private mutating func put(
+    mutating func put(
         _ key: [UInt8], _ value: [UInt8], at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
         try key.withUnsafeBufferPointer { (key) throws(EngineError) in
@@ -83,45 +84,6 @@ extension GroupMachine {
         return nil
     }
 
-    mutating func execute(
-        _ key: [UInt8], _ operation: KeyOperation, at place: Place, _ context: inout ApplyContext
-    ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
-        if case .put(let value) = operation { return try put(key, value, at: place, &context) }
-        let (shard, family, index, version) = (place.shard, place.family, place.index, place.version)
-        let stored = try context.get(family, ShardRows.userKey(key))
-        // What has ended is absent, though its row is still there.
-        let present = stored.flatMap { row in
-            ShardRows.end(ofRecord: row).map { $0 <= place.now } == true ? nil : row
-        }
-        switch operation {
-        case .put: return .success(.put)
-        case .append(let value):
-            let (before, end) = (
-                present.map(ShardRows.value(ofRecord:)) ?? [], present.flatMap(ShardRows.end(ofRecord:))
-            )
-            let length = before.count + value.count
-            if length > Limits.valueBytesMax {
-                return .failure(.invalid(KeyspaceError.valueTooLarge(bytes: length).description))
-            }
-            let record = KeyRecord(value: before + value, end: end, version: version)
-            try store(key, record, over: stored, of: shard, in: family, at: index, &context)
-            return .success(.appended(length: length))
-        case .delete:
-            if stored != nil { try store(key, nil, over: stored, of: shard, in: family, at: index, &context) }
-            return .success(.deleted(existed: present != nil))
-        case .compareAndSet(let expected, let value):
-            if let value, let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
-            guard present.map(ShardRows.value(ofRecord:)) == expected else {
-                return .success(.compared(succeeded: false))
-            }
-            if value != nil || stored != nil {
-                let record = value.map { KeyRecord(value: $0, version: version) }
-                try store(key, record, over: stored, of: shard, in: family, at: index, &context)
-            }
-            return .success(.compared(succeeded: true))
-        }
-    }
-
     /// Writes what a key has from now on, or deletes it (`nil`), together with the row that tells when it ends.
     ///
     /// - Parameter stored: the key's row, if it has one; it needn't be known where nothing ends.
@@ -130,83 +92,34 @@ extension GroupMachine {
         at index: LogIndex, _ context: inout ApplyContext
     ) throws(EngineError) {
         try setEnd(
-            of: key, record?.end, after: stored.flatMap(ShardRows.end(ofRecord:)),
+            of: key, record?.end, after: stored.flatMap(KeyRows.end(ofRecord:)),
             of: shard, in: family, at: index, &context)
         if record == nil { recordDeletion(of: key, row: stored, in: shard, at: index) }
         try setKey(key, record, of: shard, in: family, at: index, &context)
     }
 
-    private mutating func setKey(
+    mutating func setKey(
         _ key: [UInt8], _ record: KeyRecord?, of shard: ShardID, in family: FamilyID, at index: LogIndex,
         _ context: inout ApplyContext
     ) throws(EngineError) {
-        guard let record else { return try setRow(shard, family, ShardRows.userKey(key), nil, at: index, in: &context) }
+        guard let record else { return try setRow(shard, family, KeyRows.userKey(key), nil, at: index, in: &context) }
         try putRow(
-            shard, family, ShardRows.user, key: { $0.bytes += key },
+            shard, family, KeyRows.user, key: { $0.bytes += key },
             value: {
-                ShardRows.appendHead(end: record.end, version: record.version, to: &$0.bytes)
+                KeyRows.appendHead(end: record.end, version: record.version, to: &$0.bytes)
                 $0.bytes += record.value
             }, at: index, in: &context)
     }
 
-    private mutating func setEnd(
+    mutating func setEnd(
         of key: [UInt8], _ end: Milliseconds?, after before: Milliseconds?, of shard: ShardID, in family: FamilyID,
         at index: LogIndex, _ context: inout ApplyContext
     ) throws(EngineError) {
         guard end != before else { return }
-        if let before { try setRow(shard, family, ShardRows.keyEndRow(before, key), nil, at: index, in: &context) }
+        if let before { try setRow(shard, family, KeyRows.keyEndRow(before, key), nil, at: index, in: &context) }
         guard let end else { return }
         hasEnds[shard] = true
-        try setRow(shard, family, ShardRows.keyEndRow(end, key), [], at: index, in: &context)
-    }
-
-    // MARK: - Transactions
-
-    private struct Stored: TransactionRun.Store {
-        let family: FamilyID
-        let context: ApplyContext
-
-        func row(of key: [UInt8]) throws(EngineError) -> [UInt8]? { try context.get(family, ShardRows.userKey(key)) }
-
-        func keys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws(EngineError) -> [[UInt8]] {
-            try context.scan(
-                family, lower: ShardRows.userKey(lower), upper: ShardRows.userKey(upper), limit: limit, reading: .keys
-            ).map { Array($0.key.dropFirst()) }
-        }
-    }
-
-    /// Takes the steps of a transaction that has no flaw.
-    mutating func take(
-        _ transaction: KvTransaction, at place: Place, _ context: inout ApplyContext
-    ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
-        let (shard, family, index, now) = (place.shard, place.family, place.index, place.now)
-        var transaction = transaction
-        if plant == .ignoresGuards { transaction.guards = [] }
-        if version >= .v3 {
-            guard try stayedAbsent(transaction.guards, at: place, context) else {
-                return .success(.transacted(KvOutcome([], time: now, isCarriedOut: false)))
-            }
-            transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: now)
-        }
-        var run = TransactionRun(now: now, version: place.version)
-        let end = try run.run(transaction, on: Stored(family: family, context: context))
-        var isCarriedOut = false
-        switch end {
-        case .tooLarge: return .failure(.invalid(KvTransaction.tooLarge))
-        case .nothing where plant != .keepsHalf: break
-        case .nothing, .done:
-            isCarriedOut = true
-            try recordPadding(of: transaction, run, at: place, &context)
-            for name in run.order {
-                guard let key = run.keys[name], key.isChanged else { continue }
-                if key.record == nil { recordDeletion(of: name, in: shard, at: index) }
-                guard key.isStored || key.record != nil else { continue }
-                try setEnd(
-                    of: name, key.record?.end, after: key.storedEnd, of: shard, in: family, at: index, &context)
-                try setKey(name, key.record, of: shard, in: family, at: index, &context)
-            }
-        }
-        return .success(.transacted(KvOutcome(run.answers, time: now, isCarriedOut: isCarriedOut)))
+        try setRow(shard, family, KeyRows.keyEndRow(end, key), [], at: index, in: &context)
     }
 
     /// Bytes that `clear` reads at most, and the record that reaches it.
@@ -222,9 +135,9 @@ extension GroupMachine {
         case .gone, nil: return .refused(.wrongGroup(shard: shard))
         }
         guard let family = context.families[ShardRecord.family(shard)] else { return .cleared(through: nil) }
-        let lower = last.isEmpty ? [ShardRows.user] : ShardRows.userKey(last) + [0]
+        let lower = last.isEmpty ? [KeyRows.user] : KeyRows.userKey(last) + [0]
         let rows = try context.scan(
-            family, lower: lower, upper: [ShardRows.user + 1], limit: Self.keysEndedAtOnce, reading: .keys)
+            family, lower: lower, upper: [KeyRows.user + 1], limit: Self.keysEndedAtOnce, reading: .keys)
         // How much is deleted hangs on it: rows say it, which all replicas have, and not `hasEnds`.
         let isLookedUp = try hasEndRow(family, in: context) || shards[shard]?.tracking != nil
         var bytes = 0
@@ -254,7 +167,7 @@ extension GroupMachine {
     }
 
     private func hasEndRow(_ family: FamilyID, in context: ApplyContext) throws(EngineError) -> Bool {
-        try !context.scan(family, lower: [ShardRows.keyEnd], upper: [ShardRows.keyEnd + 1], limit: 1).isEmpty
+        try !context.scan(family, lower: [KeyRows.keyEnd], upper: [KeyRows.keyEnd + 1], limit: 1).isEmpty
     }
 
     /// Removes keys that have ended, those first that have done so first.
@@ -267,14 +180,14 @@ extension GroupMachine {
             try mayEnd(shard, family, in: context)
         else { return }
         let now = plant == .endsKeysEarly ? now.addingClamped(200) : now
-        let upper = ShardRows.keyEndRow(now.addingClamped(1), [])
-        let ended = try context.scan(family, lower: [ShardRows.keyEnd], upper: upper, limit: limit)
+        let upper = KeyRows.keyEndRow(now.addingClamped(1), [])
+        let ended = try context.scan(family, lower: [KeyRows.keyEnd], upper: upper, limit: limit)
         limit -= ended.count
         for row in ended {
-            let key = ShardRows.userKey(Array(row.key.dropFirst(9)))
+            let key = KeyRows.userKey(Array(row.key.dropFirst(9)))
             try setRow(shard, family, row.key, nil, at: index, in: &context)
             // The key's own row has the last word on when it ends.
-            guard let record = try context.get(family, key), let end = ShardRows.end(ofRecord: record), end <= now
+            guard let record = try context.get(family, key), let end = KeyRows.end(ofRecord: record), end <= now
             else {
                 continue
             }

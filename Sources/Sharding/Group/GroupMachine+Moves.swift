@@ -1,5 +1,6 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaDataModel
 internal import Keyspace
 internal import RaftLog
 
@@ -80,7 +81,7 @@ extension GroupMachine {
         before?.withUnsafeBytes { tracking.hashes.count(key, $0, isThere: false) }
         if let value { tracking.hashes.count(key, value, isThere: true) }
         // What batches make of the rows of sessions is not the same on all replicas.
-        if key.first == ShardRows.user { tracking.bytes += UInt64(key.count + (value?.count ?? 0)) }
+        if key.first == KeyRows.user { tracking.bytes += UInt64(key.count + (value?.count ?? 0)) }
         setTracking(shard, tracking)
         return true
     }
@@ -291,7 +292,7 @@ extension GroupMachine {
     /// A planted defect: whoever has written is forgotten.
     private func leaveSessions(of shard: ShardID, in context: inout ApplyContext) throws(EngineError) {
         guard let family = context.families[ShardRecord.family(shard)] else { return }
-        let rows = try context.scan(family, lower: [ShardRows.session], upper: [ShardRows.user], limit: .max)
+        let rows = try context.scan(family, lower: [ShardRows.session], upper: [KeyRows.user], limit: .max)
         for row in rows { context.delete(family, row.key) }
     }
 

@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
@@ -22,7 +23,7 @@ public struct GroupMachine: StateMachine {
     static let shardCountKey = Array("count".utf8)
     static let timeFloorKey = Array("time".utf8)
     /// Made once: every replica would make it for every `SET`.
-    private static let replaced = [KeyAnswer.done(true)]
+    static let replaced = [KeyAnswer.done(true)]
 
     /// Fixed when the cluster was founded; `nil` until the group hears of its first shard.
     public private(set) var shardCount: Int?
@@ -148,15 +149,14 @@ public struct GroupMachine: StateMachine {
             return .refused(.invalid(error.description))
         }
         switch command {
-        case .write(let key, let operation, let stamp):
-            return try write(to: key, stamp, at: entry.index, in: &context) {
-                (machine, place, context) throws(EngineError) in
-                try machine.execute(key, operation, at: place, &context).map { .key($0) }
+        case .execute(let batch, let stamp):
+            // A single-key write is validated after its session has admitted it.
+            if batch.first.form == .transaction, let error = batch.first.validationError {
+                return .refused(.invalid(error))
             }
-        case .transact(let transaction, let stamp):
-            if let flaw = transaction.flaw { return .refused(.invalid(flaw)) }
-            return try write(to: transaction.steps[0].key, stamp, at: entry.index, in: &context) {
-                (machine, place, context) throws(EngineError) in try machine.take(transaction, at: place, &context)
+            return try write(to: batch.first.key, stamp, at: entry.index, in: &context) {
+                (machine, place, context) throws(EngineError) in
+                try machine.execute(batch, in: stamp, at: place, &context)
             }
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
@@ -290,7 +290,7 @@ public struct GroupMachine: StateMachine {
         at index: LogIndex, in context: inout ApplyContext
     ) throws(EngineError) {
         requireWritable(kind, of: shard, at: index)
-        let noted = tracked.contains(shard) ? ShardRows.key(kind, ByteWriter.bytes(key)) : nil
+        let noted = tracked.contains(shard) ? KeyRows.key(kind, ByteWriter.bytes(key)) : nil
         let before = if let noted { try context.get(family, noted) } else { [UInt8]?.none }
         context.put(
             family,
@@ -305,7 +305,7 @@ public struct GroupMachine: StateMachine {
     /// Rows of sessions may follow a freeze in its batch.
     private func requireWritable(_ kind: UInt8?, of shard: ShardID, at index: LogIndex) {
         invariant(
-            kind != ShardRows.user || shards[shard]?.state == .serving || plant != nil,
+            kind != KeyRows.user || shards[shard]?.state == .serving || plant != nil,
             "entry \(index) changes a key of shard \(shard), which is \(String(describing: shards[shard]?.state))")
     }
 
@@ -392,6 +392,11 @@ public struct GroupMachine: StateMachine {
 
     // MARK: - Sessions
 
+    /// The size of the row of a session that has just admitted a write.
+    func rowBytes(of stamp: SessionStamp, in shard: ShardID) -> Int {
+        SessionToken(stamp.token).flatMap { sessions[SessionKey(shard: shard, token: $0)] }?.encoded.count ?? 0
+    }
+
     /// Where the session's row lies; a new one at first sight, while its end is ahead of log time. A row goes only once
     /// its end has passed, so a session that is missing and not over was never here.
     private mutating func session(
@@ -455,7 +460,7 @@ public struct GroupMachine: StateMachine {
         _ key: SessionKey, family: FamilyID, in context: ApplyContext
     ) throws(EngineError) -> SessionRow? {
         if let known = sessions[key] { return known }
-        guard let stored = try context.get(family, ShardRows.key(ShardRows.session, key.token.bytes)) else {
+        guard let stored = try context.get(family, KeyRows.key(ShardRows.session, key.token.bytes)) else {
             return nil
         }
         return try decode(stored, SessionRow.init(encoded:))

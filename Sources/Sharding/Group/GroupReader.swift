@@ -1,12 +1,13 @@
 internal import Bytes
 public import Engines
+public import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
 /// Reads a group's state from one engine snapshot: a shard's record and its data always belong together.
 public struct GroupReader {
     private let layout: GroupLayout
-    private let view: any ReadView
+    let view: any ReadView
 
     public init(_ layout: GroupLayout, in view: any ReadView) {
         self.layout = layout
@@ -153,7 +154,7 @@ public struct GroupReader {
     }
 
     /// The family of a shard that is served here.
-    private func serving(_ shard: ShardID) throws(EngineError) -> Result<FamilyID?, KeyRefusal> {
+    func serving(_ shard: ShardID) throws(EngineError) -> Result<FamilyID?, KeyRefusal> {
         switch try record(shard)?.state {
         case .serving: return .success(try family(shard))
         case .frozen(_, let epoch): return .failure(.frozen(ShardEpoch(shard: shard, epoch: epoch)))
@@ -176,85 +177,12 @@ public struct GroupReader {
         case .failure(let refusal): return .failure(refusal)
         case .success(nil): return .success(nil)
         case .success(let family?):
-            guard let record = try view.get(family, key: ShardRows.userKey(key)).map(KeyRecord.init(row:)) else {
+            guard let record = try view.get(family, key: KeyRows.userKey(key)).map(KeyRecord.init(row:)) else {
                 return .success(nil)
             }
             if let end = record.end, try end <= time(of: shard) { return .success(nil) }
             return .success(record)
         }
-    }
-
-    /// Answers a transaction that only reads, and has no flaw. Its time is 0 if none of its keys ends.
-    public func read(
-        _ transaction: KvTransaction, shardCount: Int
-    ) throws(EngineError) -> Result<KvOutcome, KeyRefusal> {
-        let shard = Slot.shard(of: transaction.steps[0].key, shardCount: shardCount)
-        let family: FamilyID?
-        switch try serving(shard) {
-        case .failure(let refusal): return .failure(refusal)
-        case .success(let found): family = found
-        }
-        guard !transaction.listsKeys else { return try list(transaction, shard, family) }
-        if transaction.steps.count == 1 {
-            // Most of what Redis' clients read.
-            let row = try family.flatMap { family throws(EngineError) in
-                try view.get(family, key: ShardRows.userKey(transaction.steps[0].key))
-            }
-            guard let record = row.map(KeyRecord.init(row:)) else { return .success(KvOutcome([.absent], time: 0)) }
-            let time = record.end == nil ? 0 : try time(of: shard)
-            let isThere = record.end.map { $0 > time } ?? true
-            return .success(KvOutcome([isThere ? record.answer : .absent], time: time))
-        }
-        var records: [KeyRecord?] = []
-        records.reserveCapacity(transaction.steps.count)
-        var bytes = 0
-        for step in transaction.steps {
-            let row = try family.flatMap { family throws(EngineError) in
-                try view.get(family, key: ShardRows.userKey(step.key))
-            }
-            bytes += row?.count ?? 0
-            if bytes > Limits.transactionBytesMax { return .failure(.invalid(KvTransaction.tooLarge)) }
-            records.append(row.map(KeyRecord.init(row:)))
-        }
-        let time = records.contains { $0?.end != nil } ? try time(of: shard) : 0
-        let answers = records.map { record -> KeyAnswer in
-            guard let record, record.end.map({ $0 > time }) ?? true else { return .absent }
-            return record.answer
-        }
-        return .success(KvOutcome(answers, time: time))
-    }
-
-    private struct Stored: TransactionRun.Store {
-        let family: FamilyID?
-        let view: any ReadView
-
-        func row(of key: [UInt8]) throws(EngineError) -> [UInt8]? {
-            guard let family else { return nil }
-            return try view.get(family, key: ShardRows.userKey(key))
-        }
-
-        func keys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws(EngineError) -> [[UInt8]] {
-            var keys: [[UInt8]] = []
-            guard let family else { return keys }
-            let (lower, upper) = (ShardRows.userKey(lower), ShardRows.userKey(upper))
-            try view.scan(family, lower: lower, upper: upper, reading: .keys) { key, _ in
-                guard keys.count < limit else { return false }
-                keys.append(Array(key.dropFirst()))
-                return true
-            }
-            return keys
-        }
-    }
-
-    private func list(
-        _ transaction: KvTransaction, _ shard: ShardID, _ family: FamilyID?
-    ) throws(EngineError) -> Result<KvOutcome, KeyRefusal> {
-        let time = try time(of: shard)
-        var run = TransactionRun(now: time, version: 0)
-        guard case .done = try run.run(transaction, on: Stored(family: family, view: view)) else {
-            return .failure(.invalid(KvTransaction.tooLarge))
-        }
-        return .success(KvOutcome(run.answers, time: time))
     }
 
     /// One page of a shard: pairs from `start` on, below `end` if that is not empty.
@@ -273,14 +201,14 @@ public struct GroupReader {
         var pairs: [KvPair] = []
         var bytes = 0
         var more = false
-        let upper = end.isEmpty ? [ShardRows.user + 1] : ShardRows.userKey(end)
+        let upper = end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(end)
         // Some may have ended and be there still: their records say so, keys alone don't.
         let firstEnd = try firstKeyEnd(in: family, after: 0)
         let now = try firstEnd == nil ? 0 : time(of: shard)
         let hasEnded = firstEnd.map { $0 <= now } ?? false
         let contents: CursorContents = keysOnly && !hasEnded ? .keys : .pairs
         let cursor = try view.cursor(
-            family, lower: ShardRows.userKey(start), upper: upper, reverse: false, reading: contents)
+            family, lower: KeyRows.userKey(start), upper: upper, reverse: false, reading: contents)
         while !more {
             if keysOnly, !pairs.isEmpty, cursor.valueBytesRead >= bytesMax {
                 // Whether there is a next key would take reading it.
@@ -288,12 +216,12 @@ public struct GroupReader {
                 break
             }
             let isShown: Void? = try cursor.next { key, value in
-                if hasEnded, let end = ShardRows.end(ofRecord: value), end <= now { return }
+                if hasEnded, let end = KeyRows.end(ofRecord: value), end <= now { return }
                 if pairs.count >= limit || (bytes >= bytesMax && !pairs.isEmpty) {
                     more = true
                     return
                 }
-                let record = keysOnly ? [] : ShardRows.value(ofRecord: Array(value))
+                let record = keysOnly ? [] : KeyRows.value(ofRecord: Array(value))
                 pairs.append(KvPair(key: Array(key.dropFirst()), value: record))
                 bytes += key.count + record.count
             }
@@ -407,7 +335,7 @@ public struct GroupReader {
     func hashes(_ shard: ShardID, ofAll sum: ContentHash) throws(EngineError) -> ShardHashes {
         var hashes = ShardHashes(user: sum)
         guard let family = try family(shard) else { return hashes }
-        try view.scan(family, upper: [ShardRows.user]) { key, value in
+        try view.scan(family, upper: [KeyRows.user]) { key, value in
             hashes.session.add(key: key, value: value)
             return true
         }
@@ -430,7 +358,7 @@ public struct GroupReader {
     }
 
     private func firstKeyEnd(in family: FamilyID, after time: Milliseconds) throws(EngineError) -> Milliseconds? {
-        try firstEnd(in: family, from: ShardRows.keyEndRow(time.addingClamped(1), []), to: [ShardRows.keyEnd + 1])
+        try firstEnd(in: family, from: KeyRows.keyEndRow(time.addingClamped(1), []), to: [KeyRows.keyEnd + 1])
     }
 
     private func firstEnd(

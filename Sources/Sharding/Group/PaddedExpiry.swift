@@ -1,5 +1,6 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaDataModel
 internal import Keyspace
 internal import RaftLog
 
@@ -45,7 +46,7 @@ extension GroupMachine {
     ///
     /// - Parameter transaction: as `TimeBounds.adjust` returned it.
     mutating func recordPadding(
-        of transaction: KvTransaction, _ run: TransactionRun, at place: Place, _ context: inout ApplyContext
+        of transaction: Transaction, _ keys: [AccessedKey], at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) {
         let wide: TimeBounds? = timeBounds.flatMap { !$0.isNarrow && $0.latest > place.now ? $0 : nil }
         guard hasPadding || wide != nil else { return }
@@ -53,19 +54,20 @@ extension GroupMachine {
         var paddings: [Milliseconds: PaddedExpiry] = [:]
         var stored: Set<[UInt8]> = []
         var unpadded: [Milliseconds] = []
-        for key in run.order {
-            let row: [UInt8]? = try context.get(place.family, ShardRows.key(ShardRows.padding, key))
+        for accessed in keys {
+            let key: [UInt8] = accessed.key
+            let row: [UInt8]? = try context.get(place.family, KeyRows.key(KeyRows.padding, key))
             if row != nil { stored.insert(key) }
-            guard let expiry = run.keys[key]?.storedEnd else { continue }
+            guard let expiry = accessed.storedExpiry else { continue }
             if let padding = try row.map(PaddedExpiry.init(row:)), padding.expiry == expiry {
                 paddings[expiry] = padding
             } else {
                 unpadded.append(expiry)
             }
         }
-        for step in transaction.steps {
-            if case .until(let expiry)? = step.action.expiry { unpadded.append(expiry) }
-            guard case .lasts(let ttl)? = step.action.expiry else { continue }
+        for command in transaction.commands {
+            if case .until(let expiry)? = command.expiry { unpadded.append(expiry) }
+            guard case .lasts(let ttl)? = command.expiry else { continue }
             let expiry: Milliseconds = place.now.addingClamped(ttl)
             paddings[expiry] = wide.map {
                 PaddedExpiry(
@@ -73,11 +75,12 @@ extension GroupMachine {
             }
         }
         for expiry in unpadded { paddings[expiry] = nil }
-        for key in run.order where run.keys[key]?.isChanged == true {
-            let padding: PaddedExpiry? = run.keys[key]?.record?.end.flatMap { paddings[$0] }
+        for accessed in keys where accessed.isChanged {
+            let key: [UInt8] = accessed.key
+            let padding: PaddedExpiry? = accessed.record?.end.flatMap { paddings[$0] }
             guard padding != nil || stored.contains(key) else { continue }
             try setRow(
-                place.shard, place.family, ShardRows.key(ShardRows.padding, key), padding?.encoded, at: place.index,
+                place.shard, place.family, KeyRows.key(KeyRows.padding, key), padding?.encoded, at: place.index,
                 in: &context)
             setHasPadding(true, in: &context)
         }
@@ -106,7 +109,7 @@ extension GroupMachine {
                 let remaining: Milliseconds = padding.remaining(at: bounds)
                 let expiry: Milliseconds = remaining == 0 ? now : max(now, bounds.latest).addingClamped(remaining)
                 let key: [UInt8] = Array(row.key.dropFirst())
-                let stored: [UInt8]? = try context.get(family, ShardRows.userKey(key))
+                let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
                 if var record = stored.map(KeyRecord.init(row:)), record.end == padding.expiry, expiry < padding.expiry
                 {
                     record.end = expiry
@@ -124,7 +127,7 @@ extension GroupMachine {
     private func paddingRows(
         in family: FamilyID, limit: Int, _ context: ApplyContext
     ) throws(EngineError) -> [(key: [UInt8], value: [UInt8])] {
-        try context.scan(family, lower: [ShardRows.padding], upper: [ShardRows.padding + 1], limit: limit)
+        try context.scan(family, lower: [KeyRows.padding], upper: [KeyRows.padding + 1], limit: limit)
     }
 
     private mutating func setHasPadding(_ value: Bool, in context: inout ApplyContext) {

@@ -1,5 +1,5 @@
 internal import Bytes
-package import Keyspace
+internal import FlotillaDataModel
 
 /// A `GroupCommand` that puts a value, whatever its key had, read where it lies. Most commands are such, and every replica applies each of them: nothing is
 /// copied before it goes into the engine's batch.
@@ -37,7 +37,7 @@ package struct PlainPut {
                     let origin = try reader.fixed32()
                     return try readStamp(&reader, origin: origin)
                 }
-                guard let replacement = try KvTransaction.replacement(from: &reader) else { return nil }
+                guard let replacement = try Transaction.replacement(from: &reader) else { return nil }
                 (key, value) = replacement
             default: return nil
             }

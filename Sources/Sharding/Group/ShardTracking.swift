@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
@@ -79,7 +80,7 @@ extension ShardHashes {
 
     mutating func count(_ key: [UInt8], _ value: UnsafeRawBufferPointer, isThere: Bool) {
         key.withUnsafeBytes { key in
-            switch (key.first == ShardRows.user, isThere) {
+            switch (key.first == KeyRows.user, isThere) {
             case (true, true): user.add(key: key, value: value)
             case (true, false): user.remove(key: key, value: value)
             case (false, true): session.add(key: key, value: value)

@@ -1,5 +1,6 @@
 internal import Bytes
-package import Keyspace
+package import FlotillaDataModel
+internal import Keyspace
 package import RaftLog
 
 /// The leader's bounds on true time when it proposed a command. From cluster version 3 on, they precede a command whose
@@ -25,18 +26,10 @@ package struct TimeBounds: Sendable, Equatable {
     package var isNarrow: Bool { latest <= earliest.addingClamped(Self.narrowWidthMax) }
 
     /// Rewrites a transaction's expiries for a shard whose clock shows `now`, so that none comes early in true time.
-    package func adjust(_ transaction: KvTransaction, at now: Milliseconds) -> KvTransaction {
+    package func adjust(_ transaction: Transaction, at now: Milliseconds) -> Transaction {
         guard now != latest else { return transaction }
-        var adjusted: KvTransaction = transaction
-        for (index, step) in transaction.steps.enumerated() {
-            switch step.action {
-            case .set(let value, let condition, let expiry):
-                adjusted.steps[index].action = .set(value: value, if: condition, adjust(expiry, at: now))
-            case .limit(let expiry, let condition):
-                adjusted.steps[index].action = .limit(adjust(expiry, at: now), if: condition)
-            default: break
-            }
-        }
+        var adjusted: Transaction = transaction
+        adjusted.adjustExpiries { adjust($0, at: now) }
         return adjusted
     }
 
@@ -77,16 +70,6 @@ package struct TimeBounds: Sendable, Equatable {
             writer.fixed64(process)
             writer.varint(monotonic)
             writer.bytes += payload.dropFirst(payload.first == GroupCommand.versioned ? 1 : 0)
-        }
-    }
-}
-
-extension KeyAction {
-    /// The TTL or expiry time that the step sets.
-    package var expiry: KeyLifetime? {
-        switch self {
-        case .set(_, _, let expiry), .limit(let expiry, _): expiry == .endless || expiry == .kept ? nil : expiry
-        default: nil
         }
     }
 }

@@ -1,4 +1,5 @@
 public import Bytes
+internal import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 

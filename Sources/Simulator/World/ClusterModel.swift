@@ -86,7 +86,7 @@ struct ClusterModel {
 
     mutating func apply(_ entry: Entry, _ reply: GroupReply, of gid: GroupID) -> Finding {
         guard let command = try? GroupCommand(encoded: entry.payload) else { return .nothing }
-        switch (command, reply) {
+        switch (command.releasedRequest, reply) {
         case (.write(let key, let operation, let stamp?), .key(let answered)):
             return write(
                 [KeyStep(key, .read)], .write(operation), ClusterHistory.Stamp(stamp), reply, .written(answered), at: 0,
@@ -95,6 +95,9 @@ struct ClusterModel {
             return write(
                 transaction.steps, ObservedOperation.Call(transaction), ClusterHistory.Stamp(stamp), reply,
                 ObservedOperation.outcome(answered), at: answered.time, entry.index, of: gid)
+        default: break
+        }
+        switch (command, reply) {
         case (.clear(let shard, let last), .cleared(let through)):
             return clear(shard, from: last, through: through, entry.index, gid)
         case (.adopt(let shard, _), .stepped): return adopt(shard, gid)

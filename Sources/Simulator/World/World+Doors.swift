@@ -1,9 +1,10 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// What a node's doors make of requests, as `GroupFront` and the controller's service do: proposals, reads, answers.
+/// What a node's doors make of requests, as `RequestPipeline` and the controller's service do: proposals, reads, answers.
 extension World {
     mutating func receive(_ request: Request) throws {
         let node = request.to
@@ -348,15 +349,15 @@ extension World {
     private mutating func answerRead(
         _ transaction: KvTransaction, _ request: Request, _ reader: GroupReader, _ count: Int, _ node: Int
     ) throws {
-        switch try reader.read(transaction, shardCount: count) {
-        case .failure(let refusal): refuse(request, refusal, node)
-        case .success(var outcome):
+        let time: GroupTime? = nodes[node].shell?.driver.time(now: now)
+        switch try reader.read(
+            CommandBatch(Transaction(transaction)), shardCount: count, mayWait: !isEnding, clock: { time })
+        {
+        case .refused(let refusal): refuse(request, refusal, node)
+        case .needsNewerLogTime:
+            propose(GroupCommand.passTime.encoded, on: node) { world, _ in world.wait(request, .read, on: node) }
+        case .done(var outcome):
             try checkRead(transaction.steps[0].key, reader, node)
-            if try isOverdue(outcome, in: shard(of: request), reader, node) {
-                return propose(GroupCommand.passTime.encoded, on: node) { world, _ in
-                    world.wait(request, .read, on: node)
-                }
-            }
             // Said where nothing ends too: who observes all of it can then tell that nothing went too early.
             outcome.time = try reader.time(of: shard(of: request))
             try checkExpiry(of: transaction, outcome, in: shard(of: request), node)
@@ -375,7 +376,7 @@ extension World {
             guard nodes[node].map?.row(shard)?.gid == nodes[node].group else { return nil }
         default: return nil
         }
-        let row = try reader.family(shard).flatMap { try view.get($0, key: ShardRows.userKey(key)) }
+        let row = try reader.family(shard).flatMap { try view.get($0, key: KeyRows.userKey(key)) }
         return [row.map { KeyRecord(row: $0).value }]
     }
 }

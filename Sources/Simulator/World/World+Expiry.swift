@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -60,13 +61,6 @@ extension World {
         propose(GroupCommand.passTime.encoded, on: node) { _, _ in }
     }
 
-    /// Whether a read found a key that is due, so that log time must advance first.
-    func isOverdue(_ outcome: KvOutcome, in shard: ShardID, _ reader: GroupReader, _ node: Int) throws -> Bool {
-        let time: Milliseconds = try reader.time(of: shard, at: nodes[node].shell?.driver.time(now: now))
-        return !isEnding
-            && outcome.answers.contains { if case .value(_, let expiry?, _) = $0 { expiry <= time } else { false } }
-    }
-
     // MARK: - Faults
 
     /// Stops all nodes of a group at once, sometimes for longer than clock readings stay valid.
@@ -95,14 +89,16 @@ extension World {
             dropVoidPromises(of: shard.shard, in: gid)
             // Version 2 keeps no promise across a migration.
             if !isFinalized { expiries.promises[shard.shard] = nil }
-        case (.transact(let logged, let session?)?, .transacted(let outcome)):
+        case (.execute(let batch, let session?)?, .transacted(let outcome)):
+            guard let logged = KvTransaction(batch.first) else { break }
             let shard: ShardID = Slot.shard(of: logged.steps[0].key, shardCount: knobs.shardCount)
             guard let id = history.writes[ClusterHistory.Stamp(session)], !history.operations[id].isExecuted,
                 !model.mayServeOverruled(shard, at: gid)
             else { break }
             try checkNotEarly(shard, at: outcome.time, in: gid)
             let bounds: TimeBounds = TimeBounds(prefixOf: entry.payload) ?? TimeBounds(exactly: logTime)
-            let effective: KvTransaction = isFinalized ? bounds.adjust(logged, at: outcome.time) : logged
+            let effective: KvTransaction =
+                isFinalized ? KvTransaction(bounds.adjust(batch.first, at: outcome.time)) ?? logged : logged
             notePromises(of: id, effective, outcome, in: shard)
             history.operations[id].effectiveCall = ObservedOperation.Call(effective)
             var adjusted: Entry = entry
@@ -118,9 +114,9 @@ extension World {
         guard outcome.isCarriedOut, case .transact(let requested) = history.operations[id].call else { return }
         for (index, answer) in outcome.answers.enumerated() where answer.cameAbout {
             let step: KeyStep = effective.steps[index]
-            if step.action.expiry != nil { expiries.promises[shard]?.removeAll { $0.key == step.key } }
-            guard case .lasts(let ttl)? = requested.steps[index].action.expiry,
-                case .lasts(let padded)? = step.action.expiry
+            if step.command.expiry != nil { expiries.promises[shard]?.removeAll { $0.key == step.key } }
+            guard case .lasts(let ttl)? = requested.steps[index].command.expiry,
+                case .lasts(let padded)? = step.command.expiry
             else { continue }
             expiries.promises[shard, default: []].append(
                 ExpiryModel.Promise(

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -20,7 +21,7 @@ extension World {
         for (key, name) in subjects.flatMap({ key in names(key).map { (key, $0) } }) {
             guard Slot.shard(of: name, shardCount: knobs.shardCount) == shard.shard else { continue }
             if !ends(key) { frozenValues[shard, default: [:]][name] = model.values[name]?.value }
-            let row = try family.flatMap { try view.get($0, key: ShardRows.userKey(name)) }
+            let row = try family.flatMap { try view.get($0, key: KeyRows.userKey(name)) }
             // What has ended counts as absent, whether it has a row still or not.
             let time = try reader.time(of: shard.shard)
             let found = row.map(KeyRecord.init(row:)).flatMap { $0.end.map { $0 > time } ?? true ? $0 : nil }
@@ -160,7 +161,7 @@ extension World {
             // No two writes bring the same value.
             return try (frozenValues[shard] ?? [:]).allSatisfy { key, value in
                 try model.values[key]?.value != value
-                    || family.flatMap { try view.get($0, key: ShardRows.userKey(key)) }.map(KeyRecord.init(row:))?.value
+                    || family.flatMap { try view.get($0, key: KeyRows.userKey(key)) }.map(KeyRecord.init(row:))?.value
                         == value
             }
         }

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaInspect
 import FlotillaSharding
 import Foundation
@@ -82,7 +83,7 @@ enum FixtureNodes {
     }
 
     private static let stagedRows: [(key: [UInt8], value: [UInt8])] = [
-        (ShardRows.userKey(bytes("moved")), ShardRows.record(bytes("here")))
+        (KeyRows.userKey(bytes("moved")), KeyRows.record(bytes("here")))
     ]
 
     private static var hashes: ShardHashes {

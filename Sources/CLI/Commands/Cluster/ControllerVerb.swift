@@ -33,6 +33,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
             try serve.secure(&options)
+            options.forwardsRequests = serve.forward
             try await serve.run(options) {
                 let node = try await ControllerNode(options, log: serve.logger)
                 return ServeArguments.Running(

@@ -53,6 +53,7 @@ struct GroupVerb: AsyncParsableCommand {
                 engine: serve.engine, listen: serve.listen, retainedEntries: serve.retain, httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate,
                 moveTimeoutSeconds: moveTimeout)
+            options.forwardsRequests = serve.forward
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
             try serve.secure(&options)

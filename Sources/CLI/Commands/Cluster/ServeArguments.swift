@@ -43,6 +43,9 @@ struct ServeArguments: ParsableArguments {
     @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
     var tlsMode: ServerTLS.Mode?
+    @Flag(help: "Forward gRPC key requests to the right leader, for clients that do not route by the shard map.")
+    var forward: Bool = false
+
     @OptionGroup var doors: DoorArguments
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
     @Flag(help: .hidden) var exitWithParent = false

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 public import Keyspace
 
 /// One of Redis' commands: how it is called, and what it asks for.
@@ -8,7 +9,7 @@ public struct Command: Sendable {
     enum Request: Sendable {
         case say(RESPValue)
         /// Steps on keys of one slot.
-        case take([KeyStep], isAllOrNothing: Bool = false, Reading)
+        case take([any KeyCommand], isAllOrNothing: Bool = false, Reading)
         case ask(NodeQuestion)
         /// Something that concerns the connection alone.
         case turn(ConnectionTurn)

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import Keyspace
 
 extension Command {
@@ -14,7 +15,7 @@ extension Command {
         left("pexpiretime", "Returns a key's expiry time in Unix milliseconds.") { end, _ in end },
         Command("persist", 2, .one, ["write", "fast"], group: "generic", "Removes a key's TTL.") {
             words throws(CommandError) in
-            .take([KeyStep(try words.next(), .limit(.endless, if: .hasEnd))], number)
+            .take([ExpireKey(try words.next(), .endless, if: .hasEnd)], number)
         },
     ]
 
@@ -50,7 +51,7 @@ extension Command {
             // What lies in the past deletes the key.
             let lifetime: KeyLifetime =
                 product <= 0 ? .until(0) : isAbsolute ? .until(UInt64(product)) : .lasts(UInt64(product))
-            return .take([KeyStep(key, .limit(lifetime, if: condition))], number)
+            return .take([ExpireKey(key, lifetime, if: condition)], number)
         }
     }
 
@@ -58,7 +59,7 @@ extension Command {
         _ name: String, _ summary: String, _ time: @escaping @Sendable (_ end: UInt64, _ now: UInt64) -> UInt64
     ) -> Command {
         Command(name, 2, .one, read, group: "generic", summary) { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .read)]) { answers, now in
+            .take([GetString(try words.next())]) { answers, now in
                 switch answers.first {
                 case .value(_, let end?, _): .integer(Int64(clamping: time(end, now)))
                 case .value: .integer(-1)
@@ -73,26 +74,26 @@ extension Command {
         Command("unlink", -2, .all, ["write", "fast"], group: "generic", "Deletes keys.", make: delete).scattering,
         Command("delifeq", 3, .one, ["write", "fast"], "Deletes a key that has this value.") {
             words throws(CommandError) in
-            .take([KeyStep(try words.next(), .delete(if: .equal(try words.next())))], number)
+            .take([DeleteKey(try words.next(), if: .equal(try words.next()))], number)
         },
         Command("exists", -2, .all, read, group: "generic", "Counts the given keys that exist.", make: present)
             .scattering,
         Command("touch", -2, .all, read, group: "generic", "Counts the given keys that exist.", make: present)
             .scattering,
         Command("type", 2, .one, read, group: "generic", "The type of a key's value.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .read)]) { answers, _ in
+            .take([GetString(try words.next())]) { answers, _ in
                 if case .value = answers.first { .text("string") } else { .text("none") }
             }
         },
         Command("rename", 3, .two, ["write"], group: "generic", "Renames a key.") {
             words throws(CommandError) in
-            .take([KeyStep(try words.next(), .rename(to: try words.next(), replaces: true))], okOrNull)
+            .take([RenameKey(try words.next(), to: try words.next(), replaces: true)], okOrNull)
         },
         Command(
             "renamenx", 3, .two, ["write", "fast"], group: "generic", "Renames a key if the new name does not exist."
         ) {
             words throws(CommandError) in
-            .take([KeyStep(try words.next(), .rename(to: try words.next(), replaces: false))], number)
+            .take([RenameKey(try words.next(), to: try words.next(), replaces: false)], number)
         },
         Command(
             "copy", -3, .two, ["write", "denyoom"], group: "generic", "Copies a value to another key.", make: copy),
@@ -103,7 +104,7 @@ extension Command {
                 "object|encoding", 3, Keys(first: 2, last: 2, step: 1), ["readonly"], group: "generic",
                 "Returns the encoding that Redis would use."
             ) { words throws(CommandError) in
-                .take([KeyStep(try words.next(), .read)]) { answers, _ in
+                .take([GetString(try words.next())]) { answers, _ in
                     guard case .value(let value, _, _) = answers.first else { return .null }
                     return .string(value.count <= 44 ? Arguments.integer(value) == nil ? "embstr" : "int" : "raw")
                 }
@@ -120,11 +121,11 @@ extension Command {
     ]
 
     private static func delete(_ words: inout Arguments) throws(CommandError) -> Request {
-        .take(words.rest().map { KeyStep($0, .delete()) }, count)
+        .take(words.rest().map { DeleteKey($0) }, count)
     }
 
     private static func present(_ words: inout Arguments) throws(CommandError) -> Request {
-        .take(words.rest().map { KeyStep($0, .read) }, count)
+        .take(words.rest().map { GetString($0) }, count)
     }
 
     private static func copy(_ words: inout Arguments) throws(CommandError) -> Request {
@@ -138,7 +139,7 @@ extension Command {
             }
         }
         guard key != other else { throw CommandError("ERR source and destination objects are the same") }
-        return .take([KeyStep(key, .copy(to: other, replaces: replaces))], number)
+        return .take([CopyKey(key, to: other, replaces: replaces)], number)
     }
 
     private static func scan(_ words: inout Arguments) throws(CommandError) -> Request {

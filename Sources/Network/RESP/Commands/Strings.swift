@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import Keyspace
 
 extension Command {
@@ -59,11 +60,11 @@ extension Command {
 
     static let strings = [
         Command("get", 2, .one, read, "The value of a key.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .read)], value)
+            .take([GetString(try words.next())], value)
         },
         Command("set", -3, .one, slowWrite, "Sets a key, with optional conditions and TTL.", make: set),
         Command("setnx", 3, .one, write, "Sets a key that is absent.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .set(value: try words.next(), if: .absent))], number)
+            .take([SetString(try words.next(), value: try words.next(), if: .absent)], number)
         },
         Command("setex", 4, .one, slowWrite, "Sets a key with a TTL in seconds.") { words throws(CommandError) in
             try setFor(&words, unit: 1_000, "setex")
@@ -73,15 +74,15 @@ extension Command {
         },
         Command("getset", 3, .one, write, "Sets a key and returns its old value.") { words throws(CommandError) in
             let key = try words.next()
-            return .take([KeyStep(key, .read), KeyStep(key, .set(value: try words.next()))], afterReading)
+            return .take([GetString(key), SetString(key, value: try words.next())], afterReading)
         },
         Command("getdel", 2, .one, write, "Deletes a key and returns its value.") { words throws(CommandError) in
             let key = try words.next()
-            return .take([KeyStep(key, .read), KeyStep(key, .delete())], value)
+            return .take([GetString(key), DeleteKey(key)], value)
         },
         Command("getex", -2, .one, write, "Returns a value and changes its TTL.", make: getAndLimit),
         Command("mget", -2, .all, read, "The values of several keys.") { words throws(CommandError) in
-            .take(words.rest().map { KeyStep($0, .read) }) { answers, _ in .array(answers.map { value($0) }) }
+            .take(words.rest().map { GetString($0) }) { answers, _ in .array(answers.map { value($0) }) }
         }.scattering,
         Command("mset", -3, .pairs, slowWrite, "Sets several keys at once.") { words throws(CommandError) in
             .take(try pairs(&words, "mset", if: .always), okOrNull)
@@ -95,10 +96,10 @@ extension Command {
             }
         },
         Command("append", 3, .one, write, "Appends to a value.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .append(try words.next()))], number)
+            .take([AppendString(try words.next(), try words.next())], number)
         },
         Command("strlen", 2, .one, read, "Returns a value's length in bytes.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .read)]) { answers, _ in
+            .take([GetString(try words.next())]) { answers, _ in
                 guard case .value(let value, _, _) = answers.first else { return .integer(0) }
                 return .integer(value.count)
             }
@@ -109,30 +110,30 @@ extension Command {
             words throws(CommandError) in
             let (key, place, value) = (try words.next(), try words.integer(), try words.next())
             guard place >= 0 else { throw CommandError("ERR offset is out of range") }
-            return .take([KeyStep(key, .overwrite(from: Int(place), value))], number)
+            return .take([SetRange(key, offset: Int(place), value)], number)
         },
     ]
 
     static let numbers = [
         Command("incr", 2, .one, write, "Adds 1 to a number.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .add(1))], number)
+            .take([Increment(try words.next(), by: 1)], number)
         },
         Command("decr", 2, .one, write, "Subtracts 1 from a number.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .add(-1))], number)
+            .take([Increment(try words.next(), by: -1)], number)
         },
         Command("incrby", 3, .one, write, "Adds to a number.") { words throws(CommandError) in
-            .take([KeyStep(try words.next(), .add(try words.integer()))], number)
+            .take([Increment(try words.next(), by: try words.integer())], number)
         },
         Command("decrby", 3, .one, write, "Subtracts from a number.") { words throws(CommandError) in
             let (key, amount) = (try words.next(), try words.integer())
             guard amount != .min else { throw CommandError("ERR decrement would overflow") }
-            return .take([KeyStep(key, .add(-amount))], number)
+            return .take([Increment(key, by: -amount)], number)
         },
         Command("incrbyfloat", 3, .one, write, "Adds to a number with decimals.") { words throws(CommandError) in
             let (key, amount) = (try words.next(), try words.next())
             guard !Self.isEndless(amount) else { throw notFinite }
             guard DecimalNumber(amount) != nil else { throw notDecimal }
-            return .take([KeyStep(key, .addDecimal(amount))]) { answers, _ in
+            return .take([IncrementDecimal(key, by: amount)]) { answers, _ in
                 switch answers.first {
                 case .refused(.notANumber): .error(notDecimal.text)
                 case .refused(.overflow): .error(notFinite.text)
@@ -179,8 +180,8 @@ extension Command {
         }
         var lifetime = keepsLifetime ? KeyLifetime.kept : .endless
         if let end { lifetime = try self.lifetime(end.option, end.number, "set") }
-        let write = KeyStep(key, .set(value: new, if: condition, lifetime))
-        return answersOld ? .take([KeyStep(key, .read), write], afterReading) : .take([write], okOrNull)
+        let write = SetString(key, value: new, if: condition, lifetime)
+        return answersOld ? .take([GetString(key), write], afterReading) : .take([write], okOrNull)
     }
 
     private static func isEnd(_ option: String) -> Bool { ["EX", "PX", "EXAT", "PXAT"].contains(option) }
@@ -211,12 +212,12 @@ extension Command {
     ) throws(CommandError) -> Request {
         let (key, time) = (try words.next(), try words.integer())
         let lifetime = KeyLifetime.lasts(try milliseconds(time, unit: unit, command))
-        return .take([KeyStep(key, .set(value: try words.next(), lifetime))], okOrNull)
+        return .take([SetString(key, value: try words.next(), lifetime)], okOrNull)
     }
 
     private static func getAndLimit(_ words: inout Arguments) throws(CommandError) -> Request {
         let key = try words.next()
-        guard !words.isAtEnd else { return .take([KeyStep(key, .read)], value) }
+        guard !words.isAtEnd else { return .take([GetString(key)], value) }
         let option = try words.word()
         guard option == "PERSIST" || isEnd(option) else { throw .syntax }
         var number: [UInt8]?
@@ -230,28 +231,28 @@ extension Command {
             if let number { found = try lifetime(option, number, "getex") }
         } catch {
             // Redis looks for the key first.
-            return .take([KeyStep(key, .read)]) { answers, _ in
+            return .take([GetString(key)]) { answers, _ in
                 if case .value = answers.first { .error(error.text) } else { .null }
             }
         }
         // One that is there for ever already isn't written to: somebody may watch it.
-        return .take([KeyStep(key, .read), KeyStep(key, .limit(found, if: option == "PERSIST" ? .hasEnd : []))], value)
+        return .take([GetString(key), ExpireKey(key, found, if: option == "PERSIST" ? .hasEnd : [])], value)
     }
 
     private static func pairs(
         _ words: inout Arguments, _ command: String, if condition: KeyCondition
-    ) throws(CommandError) -> [KeyStep] {
+    ) throws(CommandError) -> [any KeyCommand] {
         guard words.left % 2 == 0 else {
             throw CommandError("ERR wrong number of arguments for '\(command)' command")
         }
-        var steps: [KeyStep] = []
+        var steps: [any KeyCommand] = []
         steps.reserveCapacity(words.left / 2)
         var seen: Set<[UInt8]> = []
         while !words.isAtEnd {
             let key = try words.next()
             // One that is named twice is there the second time.
             let own = seen.insert(key).inserted ? condition : .always
-            steps.append(KeyStep(key, .set(value: try words.next(), if: own)))
+            steps.append(SetString(key, value: try words.next(), if: own))
         }
         return steps
     }
@@ -259,7 +260,7 @@ extension Command {
     /// Both ends count; negative ones from the end of the value.
     private static func range(_ words: inout Arguments) throws(CommandError) -> Request {
         let (key, first, last) = (try words.next(), try words.integer(), try words.integer())
-        return .take([KeyStep(key, .read)]) { answers, _ in
+        return .take([GetString(key)]) { answers, _ in
             guard case .value(let value, _, _) = answers.first else { return .bytes([]) }
             let count = Int64(value.count)
             if first < 0, last < 0, first > last { return .bytes([]) }

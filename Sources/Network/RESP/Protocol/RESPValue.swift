@@ -15,21 +15,11 @@ public enum RESPValue: Sendable, Equatable {
     case map([RESPValue])
     /// Lines for people.
     case lines(String)
-    /// Answers to any number of commands, as they leave.
-    case encoded([UInt8])
 
     public static let ok = RESPValue.text("OK")
     public static func string(_ text: String) -> RESPValue { .bytes(Array(text.utf8)) }
     public static func integer(_ number: Int) -> RESPValue { .integer(Int64(number)) }
     public static func flag(_ value: Bool) -> RESPValue { .integer(value ? 1 : 0) }
-
-    /// What so many `GET`s are answered.
-    public static func values(_ values: [[UInt8]?], version: Int) -> RESPValue {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(values.reduce(0) { $0 + ($1?.count ?? 0) + 16 })
-        for value in values { (value.map(RESPValue.bytes) ?? .null).encode(to: &bytes, version: version) }
-        return .encoded(bytes)
-    }
 
     /// It sends the client to another node.
     public var isRedirection: Bool { if case .error(let text) = self { text.hasPrefix("MOVED ") } else { false } }
@@ -41,7 +31,6 @@ public enum RESPValue: Sendable, Equatable {
         case .error(let text): Self.line("-", text, to: &bytes)
         case .integer(let number): Self.line(":", "\(number)", to: &bytes)
         case .bytes(let value): Self.block("$", value, to: &bytes)
-        case .encoded(let answers): bytes.append(contentsOf: answers)
         case .null: bytes.append(contentsOf: (version < 3 ? "$-1\r\n" : "_\r\n").utf8)
         case .nullArray: bytes.append(contentsOf: (version < 3 ? "*-1\r\n" : "_\r\n").utf8)
         case .array(let values):
@@ -91,7 +80,7 @@ public enum RESPValue: Sendable, Equatable {
         switch self {
         case .text(let text), .error(let text), .lines(let text): text.utf8.count + 16
         case .integer, .null, .nullArray: 16
-        case .bytes(let value), .encoded(let value): value.count + 16
+        case .bytes(let value): value.count + 16
         case .array(let values), .set(let values), .map(let values): values.reduce(16) { $0 + $1.payloadBytes }
         }
     }

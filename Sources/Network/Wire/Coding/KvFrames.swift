@@ -181,6 +181,7 @@ extension KvRequest {
         if case .closeSession(_, let token) = operation { message.field(2, token) }
         message.field(6, config)
         message.field(7, fixed: cluster)
+        message.field(8, forward)
         switch operation {
         case .get(let key): message.field(10, expecting: key.count + 2) { $0.field(1, key) }
         case .write(let key, let write, _): write.write(key, to: &message, expecting: payloadBytes)

@@ -248,6 +248,9 @@ public nonisolated struct Flotilla_V1_Request: Sendable {
   /// come to listen at the address, refuses. 0: the client doesn't say.
   public var cluster: UInt64 = 0
 
+  /// Asks any node to forward the request to the right leader, instead of returning NOT_LEADER or WRONG_GROUP.
+  public var forward: Bool = false
+
   public var op: Flotilla_V1_Request.OneOf_Op? = nil
 
   public var get: Flotilla_V1_Get {
@@ -477,6 +480,9 @@ public nonisolated struct Flotilla_V1_Transaction: Sendable {
 
   /// If one step doesn't come about, none does. A delete without a condition always comes about.
   public var allOrNothing: Bool = false
+
+  /// Between nodes only: forwarded commands in their log encoding, which replace the other fields.
+  public var encodedBatch: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1467,7 +1473,7 @@ nonisolated extension Flotilla_V1_SessionResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{2}\u{3}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{2}\u{2}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1482,6 +1488,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.lowestUnanswered) }()
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.config) }()
       case 7: try { try decoder.decodeSingularFixed64Field(value: &self.cluster) }()
+      case 8: try { try decoder.decodeSingularBoolField(value: &self.forward) }()
       case 10: try {
         var v: Flotilla_V1_Get?
         var hadOneofValue = false
@@ -1630,6 +1637,9 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
     if self.cluster != 0 {
       try visitor.visitSingularFixed64Field(value: self.cluster, fieldNumber: 7)
     }
+    if self.forward != false {
+      try visitor.visitSingularBoolField(value: self.forward, fieldNumber: 8)
+    }
     switch self.op {
     case .get?: try {
       guard case .get(let v)? = self.op else { preconditionFailure() }
@@ -1680,6 +1690,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.lowestUnanswered != rhs.lowestUnanswered {return false}
     if lhs.config != rhs.config {return false}
     if lhs.cluster != rhs.cluster {return false}
+    if lhs.forward != rhs.forward {return false}
     if lhs.op != rhs.op {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -1937,7 +1948,7 @@ nonisolated extension Flotilla_V1_CompareAndSet: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Flotilla_V1_Transaction: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Transaction"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}guards\0\u{1}steps\0\u{3}all_or_nothing\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}guards\0\u{1}steps\0\u{3}all_or_nothing\0\u{3}encoded_batch\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1948,6 +1959,7 @@ nonisolated extension Flotilla_V1_Transaction: SwiftProtobuf.Message, SwiftProto
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.guards) }()
       case 2: try { try decoder.decodeRepeatedMessageField(value: &self.steps) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.allOrNothing) }()
+      case 4: try { try decoder.decodeSingularBytesField(value: &self.encodedBatch) }()
       default: break
       }
     }
@@ -1963,6 +1975,9 @@ nonisolated extension Flotilla_V1_Transaction: SwiftProtobuf.Message, SwiftProto
     if self.allOrNothing != false {
       try visitor.visitSingularBoolField(value: self.allOrNothing, fieldNumber: 3)
     }
+    if !self.encodedBatch.isEmpty {
+      try visitor.visitSingularBytesField(value: self.encodedBatch, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1970,6 +1985,7 @@ nonisolated extension Flotilla_V1_Transaction: SwiftProtobuf.Message, SwiftProto
     if lhs.guards != rhs.guards {return false}
     if lhs.steps != rhs.steps {return false}
     if lhs.allOrNothing != rhs.allOrNothing {return false}
+    if lhs.encodedBatch != rhs.encodedBatch {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

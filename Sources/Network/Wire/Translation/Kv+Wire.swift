@@ -42,6 +42,7 @@ extension KvRequest {
         case nil: return nil
         }
         self.init(id: wire.id, config: wire.config, cluster: wire.cluster, operation)
+        forward = wire.forward
     }
 
     public var wire: Flotilla_V1_Request {
@@ -49,6 +50,7 @@ extension KvRequest {
         wire.id = id
         wire.config = config
         wire.cluster = cluster
+        wire.forward = forward
         switch operation {
         case .get(let key): wire.get.key = Data(key)
         case .closeSession(let shard, let token):

@@ -110,8 +110,8 @@ private final class CallDesk: Sendable {
         for service in services {
             for (path, make) in (service as? any SpeakingService)?.calls ?? [:] {
                 routes[path] = Route(ledger: service is KvService ? memory.clients : memory.peers) {
-                    account, origin, _ in
-                    make(account, origin)
+                    account, origin, timeout in
+                    make(account, Caller(origin: origin, timeoutNanoseconds: timeout.flatMap(GRPCTimeout.nanoseconds)))
                 }
             }
         }

@@ -55,13 +55,13 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     private let handler: any KvHandler
     private let account: StreamAccount
-    private let origin: SessionOrigin
+    let caller: Caller
     private let state = Mutex(State())
 
-    init(_ handler: any KvHandler, _ account: StreamAccount, from origin: SessionOrigin) {
+    init(_ handler: any KvHandler, _ account: StreamAccount, from caller: Caller) {
         self.handler = handler
         self.account = account
-        self.origin = origin
+        self.caller = caller
     }
 
     private func change(_ body: (inout State) -> Void) {
@@ -76,7 +76,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
-        var frame: KvFrames.Requests
+        let frame: KvFrames.Requests
         do { frame = try KvFrames.requests(in: message) } catch {
             throw RPCError(code: .invalidArgument, message: "the frame of requests can't be read: \(error)")
         }
@@ -88,7 +88,6 @@ final class KvStream: StreamSpeaker, ResponseSink {
         let reply: any ResponseSink = lease.map { CountedFrame(stream: self, lease: $0) } ?? self
         if !frame.unknown.isEmpty { reply.send(frame.unknown.map(KvService.unknownOperation)) }
         guard !frame.requests.isEmpty else { return }
-        for place in frame.requests.indices { frame.requests[place].note(origin) }
         handler.handle(frame.requests, reply: reply)
     }
 
@@ -123,6 +122,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
     func isFull(for id: UInt64) -> Bool {
         state.withLock { $0.bytes >= KvService.outstandingBytesMax } || account.isFull
     }
+
+    func caller(of id: UInt64) -> Caller { caller }
 
     private func tell(_ state: inout State) {
         let known = state.bytes / Self.step * Self.step
@@ -164,6 +165,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     /// The stream is broken, or its call over: nobody can be answered any more.
     func end() {
+        caller.cancel()
         change { state in
             state.isAbandoned = true
             (state.answers, state.bytes) = ([], 0)
@@ -190,21 +192,7 @@ final class KvStream: StreamSpeaker, ResponseSink {
         }
 
         func send(_ response: KvResponse) { stream.send(response) }
+        func caller(of id: UInt64) -> Caller { stream.caller }
         func isFull(for id: UInt64) -> Bool { stream.isFull(for: id) }
-    }
-}
-
-extension KvRequest {
-    /// Whose session its write is of is for the door to say.
-    mutating func note(_ origin: SessionOrigin) {
-        switch operation {
-        case .write(let key, let write, var stamp?):
-            stamp.origin = origin.rawValue
-            operation = .write(key: key, write, stamp)
-        case .transact(let transaction, var stamp?):
-            stamp.origin = origin.rawValue
-            operation = .transact(transaction, stamp)
-        default: break
-        }
     }
 }

@@ -24,13 +24,13 @@ final class KvUnaryCall: StreamSpeaker {
 
     private let calls: UnaryCalls
     private let account: StreamAccount
-    private let origin: SessionOrigin
+    let caller: Caller
     private let state = Mutex(State())
 
-    init(among calls: UnaryCalls, _ account: StreamAccount, from origin: SessionOrigin) {
+    init(among calls: UnaryCalls, _ account: StreamAccount, from caller: Caller) {
         self.calls = calls
         self.account = account
-        self.origin = origin
+        self.caller = caller
     }
 
     func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
@@ -49,13 +49,13 @@ final class KvUnaryCall: StreamSpeaker {
     func heardAll(_ failure: RPCError?) {
         let (said, bell, isCounted) = state.withLock { ($0.request.take(), $0.bell, $0.lease != nil) }
         guard let said, failure == nil else { return change { $0.status = .failed(failure ?? .notOneRequest) } }
-        guard var request = said else { return answer(KvService.unknownOperation(0)) }
-        request.note(origin)
+        guard let request = said else { return answer(KvService.unknownOperation(0)) }
         if let bell, !isCounted { calls.add(self, request, bell) } else { calls.serveAlone(self, request) }
     }
 
     /// Whatever its id is. Never blocks; any thread may call it.
     func answer(_ response: KvResponse) {
+        if caller.hasExpired { return change { $0.status = .failed(.deadlineExceeded) } }
         if case .failed(let error) = response.result { return change { $0.status = .failed(RPCError(error)) } }
         let lease = response.payloadBytes < Self.countedBytesMin ? nil : account.charge(response.payloadBytes)
         change { ($0.answer, $0.lease) = (KvResponse(id: $0.id, response.result), lease) }
@@ -79,9 +79,13 @@ final class KvUnaryCall: StreamSpeaker {
 
     var status: CallStatus? { state.withLock { $0.status } }
 
-    func end() { state.withLock { $0.bell = nil } }
+    func end() {
+        caller.cancel()
+        state.withLock { $0.bell = nil }
+    }
 }
 
 extension RPCError {
+    static let deadlineExceeded: RPCError = RPCError(code: .deadlineExceeded, message: "the deadline has passed")
     static let notOneRequest = RPCError(code: .invalidArgument, message: "a unary call takes exactly one request")
 }

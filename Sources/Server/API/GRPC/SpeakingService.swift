@@ -3,7 +3,7 @@ internal import Wire
 
 /// A service some of whose calls are served on the event loop; grpc-swift never hears of them.
 protocol SpeakingService {
-    typealias MakeCall = @Sendable (StreamAccount, SessionOrigin) -> StreamCall
+    typealias MakeCall = @Sendable (StreamAccount, Caller) -> StreamCall
 
     /// By their paths.
     var calls: [String: MakeCall] { get }

@@ -24,6 +24,13 @@ final class UnaryCalls: Sendable {
         init(_ calls: consuming [KvUnaryCall?]) { self.calls = Mutex(calls) }
 
         func send(_ response: KvResponse) { calls.withLock { $0[Int(response.id)].take() }?.answer(response) }
+        func caller(of id: UInt64) -> Caller {
+            guard let call = calls.withLock({ $0[Int(id)] }) else {
+                invariantFailure("call \(id) already has its response")
+            }
+            return call.caller
+        }
+
         func isFull(for id: UInt64) -> Bool { calls.withLock { $0[Int(id)] }?.isFull ?? false }
     }
 

@@ -1,22 +1,13 @@
+internal import FlotillaDataModel
 internal import FlotillaRESP
-internal import Keyspace
 
 /// A command of a connection, until its answer has left. A class: it is changed in its place, and much to copy.
 final class OwedAnswer {
     let reading: Conversation.Reading?
-    /// One of the command's keys.
-    let key: [UInt8]
     let isMuted: Bool
     var answer: RESPValue?
-    var watched: KvTransaction?
-    /// Kept so that the command can be forwarded, or a read repeated.
-    var asked: KvTransaction?
-    var stamp: SessionStamp?
-    var isCarriedOut = false
-    /// `ReadOrder` has yet to accept its result.
-    var isConcurrentRead: Bool = false
-    /// Why this node could not serve the read, if another node may.
-    var refusal: KvError?
+    var isAnswered: Bool { if case .some = answer { true } else { false } }
+    var watched: Transaction?
     /// Of the protocol, as the command came.
     var version = 2
     /// What `AnswerLoad` has of the answer.
@@ -26,8 +17,8 @@ final class OwedAnswer {
     /// With its name, and when it was begun.
     var command: (name: String, words: Words, start: UInt64)?
 
-    init(reading: Conversation.Reading? = nil, key: [UInt8] = [], isMuted: Bool) {
-        (self.reading, self.key, self.isMuted) = (reading, key, isMuted)
+    init(reading: Conversation.Reading? = nil, isMuted: Bool) {
+        (self.reading, self.isMuted) = (reading, isMuted)
     }
 
     /// Of a command, for the case that it takes long.

@@ -15,50 +15,38 @@ final class RedisDesk: Sendable {
     /// Of the keys that one answer lists.
     private static let listBytesMax = 32 << 20
 
-    let front: GroupFront
+    let group: LocalGroup
+    let pipeline: RequestPipeline
     let directory: RedisDirectory
     let meters: RedisMeters
     let memory: MemoryLedger
     let password: [UInt8]?
-    /// `nil`: clients are told who serves what this node doesn't.
-    let proxy: RedisProxy?
+    /// Commands for other nodes are forwarded instead of redirected.
+    let isProxy: Bool
     private let port = Mutex(0)
     private let cursors = Mutex(ScanCursors())
     /// How the node is, with its shards.
     private let status: @Sendable () async throws -> NodeStatus
 
     init(
-        _ front: GroupFront, password: [UInt8]?, proxy: RedisProxy?, memory: MemoryLedger, meters: RedisMeters,
+        _ group: LocalGroup, _ pipeline: RequestPipeline, password: [UInt8]?, memory: MemoryLedger, meters: RedisMeters,
         status: @escaping @Sendable () async throws -> NodeStatus
     ) {
-        self.front = front
+        self.group = group
+        self.pipeline = pipeline
         self.password = password
-        self.proxy = proxy
+        isProxy = group.node.options.respProxy
         self.memory = memory
         self.meters = meters
         memory.showsOut { [clients = meters.clients] in RedisConnection.showOut($0, of: clients) }
         self.status = status
-        let calls = StatusCalls(security: front.node.options.outgoing)
+        let calls = StatusCalls(security: group.node.options.outgoing)
         directory = RedisDirectory { await calls.status(of: $0) }
     }
 
     func listens(at port: Int) { self.port.withLock { $0 = port } }
 
-    /// Whether another node is to be asked for a key, as far as this one knows. Where clients find that out it never is.
-    func isElsewhere(_ key: [UInt8]) -> Bool {
-        guard proxy != nil else { return false }
-        if front.fence.refusal(of: front.shard(ofKey: key)) != nil { return true }
-        guard front.node.host?.status.role == .leader, let map = front.map, map.shardCount > 0 else { return true }
-        return map[Slot.shard(of: key, shardCount: map.shardCount)].gid != front.node.options.gid
-    }
-
     // MARK: - Refusals
-
-    /// Whether a command that this node refused goes to the proxy, which waits out freezes, elections and overload.
-    func forwards(after error: KvError) -> Bool {
-        guard proxy != nil, error != GroupFront.crowded else { return false }
-        return error.code.leavesItToOthers || error.code == .busy || error.code == .unavailable
-    }
 
     /// An election takes less. Clients that are told that there is no leader try three times and give up.
     private static let leaderPatience: Duration = .seconds(2)
@@ -66,14 +54,14 @@ final class RedisDesk: Sendable {
     /// What a client hears that wasn't served; `nil`: who would serve it has to be found out first.
     func refusal(_ error: KvError, slot: Int) -> RESPValue? {
         // Who knows of no cluster isn't sent to another node.
-        if proxy != nil, error.code.leavesItToOthers { return .error("TRYAGAIN \(error.message)") }
+        if isProxy, error.code.isMisrouted { return .error("TRYAGAIN \(error.message)") }
         if error.code == .noLeader { return nil }
         switch error.code {
         case .notLeader: return directory.known(error.leader).map { refusal(error, slot, $0) }
         // Who led the other group when it took the shard over may be gone since.
         case .wrongGroup:
-            return front.map.flatMap {
-                directory.knownPlace(of: group(of: slot, error), in: $0, own: front.node.status)
+            return group.map.flatMap {
+                directory.knownPlace(of: owner(of: slot, error), in: $0, own: group.node.status)
             }.map { refusal(error, slot, $0) }
         default: return .refusal(error, slot: slot, other: nil)
         }
@@ -81,22 +69,22 @@ final class RedisDesk: Sendable {
 
     func findRefusal(_ error: KvError, slot: Int) async -> RESPValue {
         if error.code == .noLeader {
-            let leader = await front.node.leader(within: Self.leaderPatience)
+            let leader = await group.node.leader(within: Self.leaderPatience)
             guard !leader.isEmpty else { return .refusal(error, slot: slot, other: nil) }
             // Perhaps to this very node.
             if let other = await directory.find(leader) { return .refusal(Self.elected, slot: slot, other: other) }
         }
         if let known = refusal(error, slot: slot) { return known }
         var other = error.code == .notLeader ? await directory.find(error.leader) : nil
-        if other == nil, let map = front.map {
-            other = await directory.place(of: group(of: slot, error), in: map, own: front.node.status)
+        if other == nil, let map = group.map {
+            other = await directory.place(of: owner(of: slot, error), in: map, own: group.node.status)
         }
         return refusal(error, slot, other)
     }
 
     /// Who serves a slot, by the map, or by the error if that knows of a later move.
-    private func group(of slot: Int, _ error: KvError) -> GroupID {
-        guard let map = front.map, map.shardCount > 0 else { return error.owner?.gid ?? .none }
+    private func owner(of slot: Int, _ error: KvError) -> GroupID {
+        guard let map = group.map, map.shardCount > 0 else { return error.owner?.gid ?? .none }
         let row = map.shards[slot * map.shardCount / Limits.slotCount]
         if let owner = error.owner, owner.epoch > row.epoch { return owner.gid }
         return row.gid
@@ -104,7 +92,7 @@ final class RedisDesk: Sendable {
 
     private func refusal(_ error: KvError, _ slot: Int, _ other: Address?) -> RESPValue {
         // The map is ahead of this node, or behind it: it will serve the slot in a moment, or know who does.
-        if let other, "\(other)" == front.node.respAddress { return .error("TRYAGAIN \(error.message)") }
+        if let other, "\(other)" == group.node.respAddress { return .error("TRYAGAIN \(error.message)") }
         return .refusal(error, slot: slot, other: other)
     }
 
@@ -130,11 +118,12 @@ final class RedisDesk: Sendable {
 
     /// A transaction's answers, with those to its questions in their places.
     func complete(
-        _ answers: [RESPValue], _ questions: [Int: NodeQuestion], for client: Int64, counts: @escaping (Int) -> Bool
+        _ answers: [RESPValue], _ questions: [Int: NodeQuestion], for client: Int64, _ caller: Caller,
+        counts: @escaping (Int) -> Bool
     ) async -> RESPValue {
         var answers = answers
         for (place, question) in questions.sorted(by: { $0.key < $1.key }) {
-            let found = await answer(question, to: client, counts: counts).answer
+            let found = await answer(question, to: client, caller, counts: counts).answer
             answers[place] = counts(found.payloadBytes) ? found : Self.noRoom
         }
         return .array(answers)
@@ -143,10 +132,10 @@ final class RedisDesk: Sendable {
     /// - Parameter counts: takes note of so many bytes that the answer will have; false: there is no room for them.
     /// - Returns: the answer, and whether the connection ends behind it: nobody knows what was done.
     func answer(
-        _ question: NodeQuestion, to client: Int64, counts: @escaping (Int) -> Bool
+        _ question: NodeQuestion, to client: Int64, _ caller: Caller, counts: @escaping (Int) -> Bool
     ) async -> (answer: RESPValue, isLast: Bool) {
         do {
-            return (try await find(question, client, counts), false)
+            return (try await find(question, client, caller, counts), false)
         } catch let error as KvError {
             // It is about no slot that another node could have.
             guard error.code != .notLeader else {
@@ -159,36 +148,36 @@ final class RedisDesk: Sendable {
     }
 
     private func find(
-        _ question: NodeQuestion, _ client: Int64, _ counts: (Int) -> Bool
+        _ question: NodeQuestion, _ client: Int64, _ caller: Caller, _ counts: (Int) -> Bool
     ) async throws -> RESPValue {
         switch question {
         case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
         case .info(let sections): return .lines(try await info().text(sections))
         case .configuration(let patterns): return configuration(patterns)
         case .size:
-            try await waitForWrites()
+            try await waitForWrites(caller)
             return .integer(Int64(clamping: try await keys()))
-        case .randomKey: return try await randomKey()
-        case .keys(let pattern): return try await list(Glob(pattern), counts: counts) { _ in true }
+        case .randomKey: return try await randomKey(caller)
+        case .keys(let pattern): return try await list(Glob(pattern), caller, counts: counts) { _ in true }
         case .scan(let cursor, let pattern, let count, let isString):
-            return try await scan(cursor, pattern.map(Glob.init), count, isString, counts)
+            return try await scan(caller, cursor, pattern.map(Glob.init), count, isString, counts)
         case .keysInSlot(let slot, let limit):
-            let found = try await list(nil, limit: limit, only: slot, counts: counts) { Slot.of($0) == slot }
+            let found = try await list(nil, caller, limit: limit, only: slot, counts: counts) { Slot.of($0) == slot }
             guard limit == nil, case .array(let keys) = found else { return found }
             return .integer(keys.count)
         case .cluster(let question): return try await cluster(question)
         case .clients(let choice): return .lines(meters.clients.text(choice, for: client))
-        case .flush: return try await flush()
+        case .flush: return try await flush(caller)
         }
     }
 
     /// Deletes all keys of the shards that this node leads, some thousands with each entry of the log.
-    private func flush() async throws -> RESPValue {
-        guard front.node.options.respFlush else {
+    private func flush(_ caller: Caller) async throws -> RESPValue {
+        guard group.node.options.respFlush else {
             return .error(
                 "NOPERM flushing is disabled; start the node with --resp-flush to allow it")
         }
-        guard proxy == nil else {
+        guard !isProxy else {
             return .error(
                 "ERR flushing is not supported with --resp-proxy, because it would delete only this node's keys")
         }
@@ -197,33 +186,29 @@ final class RedisDesk: Sendable {
             // Once through all keys: what others write behind that stays.
             var last: [UInt8]? = []
             while let key = last {
-                switch try await front.node.propose(GroupCommand.clear(shard, after: key).encoded, isUrgent: false) {
-                case .cleared(let through): last = through
-                case .refused(let refusal): throw front.error(refusal)
-                default: throw KvError(.internal, "the state machine returned an unexpected result type")
-                }
+                last = try await page(.clear(shard, after: key), caller).keys.last
             }
         }
         return .ok
     }
 
     private func cluster(_ question: ClusterQuestion) async throws -> RESPValue {
-        guard var map = front.map else {
+        guard var map = group.map else {
             throw KvError(.unavailable, "this node has not received the shard map yet")
         }
         // Clients that were sent to a shard's new group ask for the whole picture then.
         for shard in map.shardIDs {
-            guard let owner = front.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
+            guard let owner = group.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
             if map.groups[owner.gid] != nil { map.shards[shard.index].gid = owner.gid }
         }
-        return await directory.picture(of: map, own: front.node.status).answer(to: question)
+        return await directory.picture(of: map, own: group.node.status).answer(to: question)
     }
 
     /// Until what clients have been told of is written where keys are counted: a leader answers before that.
-    private func waitForWrites() async throws {
-        let own = front.node.host?.status.role == .leader ? front.node.options.gid : .none
-        if own != .none { _ = try await front.node.read(isUrgent: false) { _ in true } }
-        guard let proxy, let map = front.map else { return }
+    private func waitForWrites(_ caller: Caller) async throws {
+        let own = group.node.host?.status.role == .leader ? group.node.options.gid : .none
+        if own != .none { _ = try await group.node.read(isUrgent: false) { _ in true } }
+        guard isProxy, let map = group.map else { return }
         var shards: [GroupID: ShardID] = [:]
         for shard in map.shardIDs where map[shard].gid != .none && map[shard].gid != own {
             shards[map[shard].gid] = shard
@@ -231,7 +216,7 @@ final class RedisDesk: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for shard in shards.values {
                 group.addTask {
-                    _ = try await proxy.page(KvScan(shard: shard, start: [], end: [], limit: 1, keysOnly: true))
+                    _ = try await self.page(.scan(KvScan(shard: shard, limit: 1, keysOnly: true)), caller)
                 }
             }
             try await group.waitForAll()
@@ -239,11 +224,11 @@ final class RedisDesk: Sendable {
     }
 
     /// Others who have what was acknowledged, for certain.
-    private var replicas: Int { (front.node.host?.status.membership.quorum ?? 1) - 1 }
+    private var replicas: Int { (group.node.host?.status.membership.quorum ?? 1) - 1 }
 
     private func keys() async throws -> UInt64 {
         let own = try await status()
-        if proxy != nil, let map = front.map { return try await directory.keys(in: map, own: own) }
+        if isProxy, let map = group.map { return try await directory.keys(in: map, own: own) }
         // One that has just arrived is served here, though its source has a copy yet.
         return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
     }
@@ -253,20 +238,20 @@ final class RedisDesk: Sendable {
         let now = HostClock.wall()
         info.version = ServerVersion.current
         info.port = port.withLock { $0 }
-        info.uptimeSeconds = (now - min(now, front.node.metrics.startedAt)) / 1_000
+        info.uptimeSeconds = (now - min(now, group.node.metrics.startedAt)) / 1_000
         info.clients = meters.clients.count
         info.memoryBytes = ProcessUsage.now.residentBytes
         info.commands = meters.commands.value
-        info.replicas = max(0, (front.node.host?.status.membership.members.count ?? 1) - 1)
+        info.replicas = max(0, (group.node.host?.status.membership.members.count ?? 1) - 1)
         // Clients begin with this question, also while a group has no leader.
         info.keys = (try? await keys()) ?? 0
-        info.isProxied = proxy != nil
+        info.isProxied = isProxy
         return info
     }
 
     private func configuration(_ patterns: [String]) -> RESPValue {
         let known = [
-            "appendfsync": "always", "appendonly": "yes", "cluster-enabled": proxy == nil ? "yes" : "no",
+            "appendfsync": "always", "appendonly": "yes", "cluster-enabled": isProxy ? "no" : "yes",
             "databases": "1", "maxmemory": "0",
             "maxmemory-policy": "noeviction", "proto-max-bulk-len": "\(Limits.valueBytesMax)", "save": "",
             "timeout": "0",
@@ -282,58 +267,61 @@ final class RedisDesk: Sendable {
 
     /// The shards that this node serves as its group's leader, or may serve again; if it answers for all others, all of them.
     private func served() async throws -> [ShardID] {
-        if proxy != nil, let map = front.map { return map.shardIDs }
+        if isProxy, let map = group.map { return map.shardIDs }
         // Whoever asks for a page of a frozen one hears what becomes of it.
         return try await shards { $0 != .gone }
     }
 
     private func shards(where isMeant: (ShardRecord.State) -> Bool) async throws -> [ShardID] {
-        let layout = front.node.layout
-        let records = try await front.node.read(isUrgent: false) { try GroupReader(layout, in: $0).records() }
+        let layout = group.node.layout
+        let records = try await group.node.read(isUrgent: false) { try GroupReader(layout, in: $0).records() }
         return records.filter { isMeant($0.value.state) }.keys.sorted()
     }
 
-    private final class PageSink: ResponseSink {
-        private let continuation: CheckedContinuation<KvResponse, Never>
-        init(_ continuation: CheckedContinuation<KvResponse, Never>) { self.continuation = continuation }
-        func send(_ response: KvResponse) { continuation.resume(returning: response) }
+    private func page(_ operation: Request.Operation, _ caller: Caller) async throws(KvError) -> (
+        keys: [[UInt8]], more: Bool
+    ) {
+        let result: KvResponse.Result = await withCheckedContinuation { continuation in
+            pipeline.perform(operation, for: caller, forwards: isProxy) { continuation.resume(returning: $0) }
+        }
+        switch result {
+        case .page(let pairs, let more): return (pairs.map { $0.key }, more)
+        case .failed(let error): throw error
+        default: throw .unexpectedResult
+        }
     }
 
     /// Keys alone; `nil`: the shard has moved away meanwhile, and its keys are listed where it is.
     private func page(
-        _ shard: ShardID, after key: [UInt8], limit: Int, prefix: [UInt8] = []
+        _ shard: ShardID, _ caller: Caller, after key: [UInt8], limit: Int, prefix: [UInt8] = []
     ) async throws -> (keys: [[UInt8]], more: Bool)? {
-        try await page(shard, from: key.isEmpty ? prefix : key + [0], limit: limit, prefix: prefix)
+        try await page(shard, caller, from: key.isEmpty ? prefix : key + [0], limit: limit, prefix: prefix)
     }
 
     private func page(
-        _ shard: ShardID, from start: [UInt8], limit: Int, prefix: [UInt8]
+        _ shard: ShardID, _ caller: Caller, from start: [UInt8], limit: Int, prefix: [UInt8]
     ) async throws -> (keys: [[UInt8]], more: Bool)? {
         let end = prefix.isEmpty ? [] : successor(ofPrefix: prefix) ?? []
         let scan = KvScan(shard: shard, start: start, end: end, limit: limit, keysOnly: true)
-        if let proxy { return try await proxy.page(scan) }
-        let response = await withCheckedContinuation { continuation in
-            front.handle([KvRequest(id: 1, .scan(scan))], reply: PageSink(continuation))
-        }
-        switch response.result {
-        case .page(let pairs, let more): return (pairs.map(\.key), more)
-        case .failed(let error) where error.code == .wrongGroup: return nil
-        case .failed(let error): throw error
-        default: throw KvError(.internal, "unexpected response type for a scan")
+        do throws(KvError) { return try await page(.scan(scan), caller) } catch {
+            if error.code == .wrongGroup { return nil }
+            throw error
         }
     }
 
     private static let noRoom = RESPValue.error("OOM the client memory budget is exhausted; retry later")
 
     private func list(
-        _ pattern: Glob?, limit: Int? = nil, only slot: Int? = nil, counts: (Int) -> Bool,
+        _ pattern: Glob?, _ caller: Caller, limit: Int? = nil, only slot: Int? = nil, counts: (Int) -> Bool,
         where isMeant: (([UInt8]) -> Bool)
     ) async throws -> RESPValue {
         var (found, bytes): ([RESPValue], Int) = ([], 0)
         for shard in try await served() {
-            if let slot, let count = front.map?.shardCount, slot * count / Limits.slotCount != shard.index { continue }
+            if let slot, let count = group.map?.shardCount, slot * count / Limits.slotCount != shard.index { continue }
             var last: [UInt8] = []
-            while let page = try await page(shard, after: last, limit: Self.pageKeys, prefix: pattern?.prefix ?? []) {
+            while let page = try await page(
+                shard, caller, after: last, limit: Self.pageKeys, prefix: pattern?.prefix ?? [])
+            {
                 let before = bytes
                 for key in page.keys where pattern?.matches(key) ?? true && isMeant(key) {
                     if let limit, found.count >= limit { return .array(found) }
@@ -353,7 +341,7 @@ final class RedisDesk: Sendable {
     }
 
     private func scan(
-        _ cursor: UInt64, _ pattern: Glob?, _ count: Int, _ isString: Bool, _ counts: (Int) -> Bool
+        _ caller: Caller, _ cursor: UInt64, _ pattern: Glob?, _ count: Int, _ isString: Bool, _ counts: (Int) -> Bool
     ) async throws -> RESPValue {
         var position = ScanCursors.Position(shard: 0, after: [])
         if cursor != 0 {
@@ -366,7 +354,8 @@ final class RedisDesk: Sendable {
         for shard in try await served() where shard >= position.shard {
             if shard > position.shard { position = ScanCursors.Position(shard: shard, after: []) }
             while left > 0 {
-                guard let page = try await page(shard, after: position.after, limit: min(left, Self.pageKeys)) else {
+                guard let page = try await page(shard, caller, after: position.after, limit: min(left, Self.pageKeys))
+                else {
                     break
                 }
                 let keys = page.keys.filter { isString && pattern?.matches($0) ?? true }
@@ -390,54 +379,60 @@ final class RedisDesk: Sendable {
         return .array([.string("0"), .array(found)])
     }
 
-    private func randomKey() async throws -> RESPValue {
+    private func randomKey(_ caller: Caller) async throws -> RESPValue {
         // Any key will do: one of a shard that waits isn't waited for.
-        let shards = proxy == nil ? try await shards { $0 == .serving } : try await served()
+        let shards = !isProxy ? try await shards { $0 == .serving } : try await served()
         for shard in shards.shuffled() {
-            if let key = try await randomKey(in: shard) { return .bytes(key) }
+            if let key = try await randomKey(in: shard, caller) { return .bytes(key) }
         }
         return .null
     }
 
     /// Goes down where keys part, drawing one of the bytes that they go on with, until few are left: any key may come, though not
     /// equally often.
-    private func randomKey(in shard: ShardID) async throws -> [UInt8]? {
+    private func randomKey(in shard: ShardID, _ caller: Caller) async throws -> [UInt8]? {
         var prefix: [UInt8] = []
-        while let page = try await page(shard, after: [], limit: Self.pageKeys, prefix: prefix) {
+        while let page = try await page(shard, caller, after: [], limit: Self.pageKeys, prefix: prefix) {
             guard page.more else { return page.keys.randomElement() }
             // One that all others begin with is one of many.
             if page.keys.first == prefix, Int.random(in: 0..<Self.pageKeys) == 0 { return prefix }
             var first = page.keys.first { $0.count > prefix.count }
             // With a long value behind it a page may end with the first key.
-            if first == nil { first = try await find(shard, from: prefix + [0], in: prefix) }
+            if first == nil { first = try await find(shard, caller, from: prefix + [0], in: prefix) }
             guard let first else { return prefix }
             let common = Array(zip(first, page.keys.last ?? first).prefix { $0 == $1 }.map(\.0))
             if common.count > prefix.count {
                 var other: [UInt8]?
-                if let next = successor(ofPrefix: common) { other = try await find(shard, from: next, in: prefix) }
+                if let next = successor(ofPrefix: common) {
+                    other = try await find(shard, caller, from: next, in: prefix)
+                }
                 if other == nil {
                     prefix = common
                     continue
                 }
             }
-            prefix.append(try await drawnByte(shard, behind: prefix, from: first[prefix.count]))
+            prefix.append(try await drawnByte(shard, caller, behind: prefix, from: first[prefix.count]))
         }
         return nil
     }
 
-    private func drawnByte(_ shard: ShardID, behind prefix: [UInt8], from lowest: UInt8) async throws -> UInt8 {
+    private func drawnByte(_ shard: ShardID, _ caller: Caller, behind prefix: [UInt8], from lowest: UInt8) async throws
+        -> UInt8
+    {
         var highest = UInt8.max
         while highest > lowest {
             let drawn = UInt8.random(in: lowest...highest)
             if drawn == lowest { break }
-            if let key = try await find(shard, from: prefix + [drawn], in: prefix) { return key[prefix.count] }
+            if let key = try await find(shard, caller, from: prefix + [drawn], in: prefix) { return key[prefix.count] }
             highest = drawn - 1
         }
         return lowest
     }
 
     /// The first key from one on, among those with a prefix.
-    private func find(_ shard: ShardID, from start: [UInt8], in prefix: [UInt8]) async throws -> [UInt8]? {
-        try await page(shard, from: start, limit: 1, prefix: prefix)?.keys.first
+    private func find(_ shard: ShardID, _ caller: Caller, from start: [UInt8], in prefix: [UInt8]) async throws
+        -> [UInt8]?
+    {
+        try await page(shard, caller, from: start, limit: 1, prefix: prefix)?.keys.first
     }
 }

@@ -11,14 +11,12 @@ final class RedisListener: Sendable {
     let endpoint: Address
     private let gate: ConnectionGate
     private let runner: Task<Void, any Error>
-    private let desk: RedisDesk
 
     /// Binds and begins to serve. Throws `ListenError`.
     init(_ endpoint: Address, tls: ServerTLS?, connectionsMax: Int, desk: RedisDesk) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
-        self.desk = desk
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -46,6 +44,5 @@ final class RedisListener: Sendable {
     func stop() {
         runner.cancel()
         gate.close()
-        desk.proxy?.close()
     }
 }

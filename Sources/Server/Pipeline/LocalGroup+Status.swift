@@ -1,11 +1,12 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 internal import Synchronization
 
 /// What a group's node says of its shards.
-extension GroupFront {
+extension LocalGroup {
     /// Shards with so few keys are counted for a status; more would take too long.
     private static let countedKeysMax = 1_000
     private static let countedBytesMax: UInt64 = 1 << 20
@@ -16,8 +17,8 @@ extension GroupFront {
 
         /// False: an estimate must do.
         mutating func take(keys: UInt64, bytes: UInt64) -> Bool {
-            guard keys <= min(GroupFront.countedKeysMax, self.keys),
-                bytes <= min(GroupFront.countedBytesMax, self.bytes)
+            guard keys <= min(LocalGroup.countedKeysMax, self.keys),
+                bytes <= min(LocalGroup.countedBytesMax, self.bytes)
             else { return false }
             self.keys -= Int(keys)
             self.bytes -= bytes
@@ -84,9 +85,9 @@ extension GroupFront {
         }
         var keys: UInt64 = 0
         var bytes: UInt64 = 0
-        try snapshot.scan(family, lower: [ShardRows.user], upper: [ShardRows.user + 1]) { key, value in
+        try snapshot.scan(family, lower: [KeyRows.user], upper: [KeyRows.user + 1]) { key, value in
             keys += 1
-            bytes += UInt64(key.count - 1 + ShardRows.value(ofRecord: value).count)
+            bytes += UInt64(key.count - 1 + KeyRows.value(ofRecord: value).count)
             return true
         }
         return (keys, bytes)

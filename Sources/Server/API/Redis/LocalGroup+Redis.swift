@@ -2,20 +2,17 @@ internal import FlotillaAdmission
 internal import Keyspace
 internal import Logging
 
-extension GroupFront {
+extension LocalGroup {
     /// Serves Redis' clients on the node's own address, if it was told a port.
     func serveRedis(
-        connectionsMax: Int, memory: MemoryBudget, meters: RedisMeters,
+        through pipeline: RequestPipeline, connectionsMax: Int, memory: MemoryBudget, meters: RedisMeters,
         status: @escaping @Sendable () async throws -> NodeStatus
     ) async throws -> RedisListener? {
         let options = node.options
         guard let port = options.respPort else { return nil }
         let endpoint = try options.validated()
         let desk = RedisDesk(
-            self, password: options.respPassword,
-            proxy: options.respProxy
-                ? RedisProxy(controllers: options.controllers, security: options.clientSecurity) : nil,
-            memory: memory.clients,
+            self, pipeline, password: options.respPassword, memory: memory.clients,
             meters: meters, status: status)
         let listener = try await RedisListener(
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax, desk: desk)

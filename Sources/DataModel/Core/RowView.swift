@@ -1,0 +1,146 @@
+internal import Bytes
+internal import Keyspace
+
+/// Stored rows at one point in time.
+public protocol RowSource: AnyObject {
+    func row(_ key: [UInt8]) throws -> [UInt8]?
+    /// At most `limit` row keys in `lower..<upper`, in order.
+    func rowKeys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws -> [[UInt8]]
+    /// The time by which keys expire, in Unix milliseconds.
+    func time() throws -> UInt64
+}
+
+/// The state of a key that a transaction has accessed.
+public struct AccessedKey {
+    public let key: [UInt8]
+    /// `nil` if the key is absent or has expired.
+    public fileprivate(set) var record: KeyRecord?
+    /// The source has a row for the key, which may have expired.
+    public let isStored: Bool
+    public let storedExpiry: UInt64?
+    public fileprivate(set) var isChanged: Bool = false
+    /// The key had expired, and its row is to be removed.
+    public fileprivate(set) var isPurged: Bool = false
+}
+
+/// The keys as a command sees them: expired keys are absent, and earlier commands of the transaction are visible.
+///
+/// Writes are buffered, so an abort needs no rollback.
+public struct RowView {
+    /// A scan ends after this many bytes, once it has found a key.
+    private static let scanBytesMax: Int = 1 << 20
+    private static let scanPageKeys: Int = 256
+    /// The cost of visiting a key in a scan, even an expired one.
+    private static let visitBytes: Int = 64
+
+    private let source: any RowSource
+    /// The version of written keys.
+    private let version: UInt64
+    /// False for point reads, which need not remember their keys.
+    private let isBuffered: Bool
+    private var positions: [[UInt8]: Int] = [:]
+    /// In the order of first access.
+    private(set) var keys: [AccessedKey] = []
+    /// `nil` until a command has needed the time.
+    private(set) var time: UInt64?
+    /// The earliest expiry of the live records that were read.
+    private(set) var nextExpiry: UInt64?
+    /// Bytes read and written. It decides refusals, so its accounting is part of the log format.
+    var cost: Int = 0
+
+    init(_ source: any RowSource, version: UInt64, isBuffered: Bool) {
+        (self.source, self.version, self.isBuffered) = (source, version, isBuffered)
+    }
+
+    mutating func now() throws -> UInt64 {
+        let now: UInt64 = try time ?? source.time()
+        time = now
+        return now
+    }
+
+    mutating func record(_ key: [UInt8]) throws -> KeyRecord? {
+        guard isBuffered else { return try load(key).record }
+        let index: Int = try position(of: key)
+        return keys[index].record
+    }
+
+    /// Replaces a record, or deletes the key.
+    mutating func store(_ record: KeyRecord?, at key: [UInt8]) throws {
+        let index: Int = try position(of: key)
+        keys[index].record = record
+        markChanged(index)
+    }
+
+    /// Changes a record in place. `body` must leave it unchanged if it returns a failure.
+    mutating func update(_ key: [UInt8], _ body: (inout KeyRecord?) -> KeyAnswer) throws -> KeyAnswer {
+        let index: Int = try position(of: key)
+        let oldBytes: Int = keys[index].record?.value.count ?? 0
+        let result: KeyAnswer = body(&keys[index].record)
+        if result.cameAbout { markChanged(index) }
+        cost += max(0, (keys[index].record?.value.count ?? 0) - oldBytes)
+        return result
+    }
+
+    /// Removes the key's row if it has expired.
+    mutating func purge(_ key: [UInt8]) throws {
+        let index: Int = try position(of: key)
+        keys[index].isPurged = keys[index].isStored && keys[index].record == nil && !keys[index].isChanged
+    }
+
+    /// The first live keys with a prefix in `start..<end`. An empty `end` is unbounded.
+    mutating func scan(prefix: [UInt8], from start: [UInt8], to end: [UInt8], limit: Int) throws -> [KvPair] {
+        var lower: [UInt8] = start.lexicographicallyPrecedes(prefix) ? prefix : start
+        guard var upper = successor(ofPrefix: prefix) else { return [] }
+        if !end.isEmpty, end.lexicographicallyPrecedes(upper) { upper = end }
+        let costMax: Int = cost + Self.scanBytesMax
+        var pairs: [KvPair] = []
+        while lower.lexicographicallyPrecedes(upper) {
+            let stored: [[UInt8]] = try source.rowKeys(
+                from: KeyRows.userKey(lower), to: KeyRows.userKey(upper), limit: Self.scanPageKeys
+            ).map { Array($0.dropFirst()) }
+            let pageEnd: [UInt8] = stored.count < Self.scanPageKeys ? upper : (stored.last ?? []) + [0]
+            let buffered: [[UInt8]] = keys.lazy.map { $0.key }.filter { [lower] in
+                !$0.lexicographicallyPrecedes(lower) && $0.lexicographicallyPrecedes(pageEnd)
+            }
+            for key in Set(stored).union(buffered).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+                guard pairs.count < limit, cost < costMax || pairs.isEmpty, cost <= Limits.transactionBytesMax else {
+                    return pairs
+                }
+                cost += Self.visitBytes
+                if let record = try record(key) { pairs.append(KvPair(key: key, value: record.value)) }
+            }
+            lower = pageEnd
+        }
+        return pairs
+    }
+
+    private mutating func markChanged(_ index: Int) {
+        keys[index].record?.version = version
+        keys[index].isChanged = true
+    }
+
+    private mutating func position(of key: [UInt8]) throws -> Int {
+        // Most transactions have one key, and need no hash table.
+        if !keys.isEmpty {
+            if keys[0].key == key { return 0 }
+            if let index = positions[key] { return index }
+            positions[key] = keys.count
+        }
+        keys.append(try load(key))
+        return keys.count - 1
+    }
+
+    private mutating func load(_ key: [UInt8]) throws -> AccessedKey {
+        guard let row = try source.row(KeyRows.userKey(key)) else {
+            return AccessedKey(key: key, record: nil, isStored: false, storedExpiry: nil)
+        }
+        cost += row.count
+        let expiry: UInt64? = KeyRows.end(ofRecord: row)
+        var isLive: Bool = true
+        if let expiry {
+            isLive = try expiry > now()
+            if isLive { nextExpiry = min(nextExpiry ?? .max, expiry) }
+        }
+        return AccessedKey(key: key, record: isLive ? KeyRecord(row: row) : nil, isStored: true, storedExpiry: expiry)
+    }
+}

@@ -1,0 +1,103 @@
+public import Keyspace
+
+/// Commands on keys of one slot that execute atomically and in order.
+public struct Transaction: Sendable {
+    /// The released request type that the transaction came from. It selects the log encoding and the response type.
+    public enum Form: Sendable { case transaction, get, put, append, delete, compareAndSet }
+
+    public private(set) var commands: [any KeyCommand]
+    /// Preconditions. If one fails, no command runs.
+    public var guards: [KeyGuard]
+    /// The first command's key, which routes the transaction.
+    public let key: [UInt8]
+    public let slot: Int
+    /// The size that limits and queues count.
+    public let payloadBytes: Int
+    /// The union of the commands' traits.
+    public let traits: CommandTraits
+    /// Aborts at the first command that fails.
+    public let isAllOrNothing: Bool
+    public internal(set) var form: Form = .transaction
+
+    public init(_ commands: [any KeyCommand], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
+        var traits: CommandTraits = guards.isEmpty ? [] : .logged
+        var bytes: Int = guards.reduce(0) { $0 + $1.key.count + $1.condition.operandBytes + 16 }
+        for command in commands {
+            traits.formUnion(command.traits)
+            bytes += command.key.count + command.argumentBytes + 16
+        }
+        self.commands = commands
+        self.guards = guards
+        self.isAllOrNothing = isAllOrNothing
+        self.traits = traits
+        payloadBytes = bytes
+        key = commands.isEmpty ? [] : commands[0].key
+        slot = Slot.of(key)
+    }
+
+    /// It needs no log entry.
+    public var isRead: Bool { traits.isDisjoint(with: [.writes, .logged]) }
+
+    /// It has exactly one result per command, so it can be part of a `CommandBatch`.
+    public var isBatchable: Bool {
+        form == .transaction && guards.isEmpty && !isAllOrNothing && !traits.contains(.prefix)
+    }
+
+    public var isInOneSlot: Bool {
+        func isInSlot(_ other: [UInt8]) -> Bool { other == key || Slot.of(other) == slot }
+        return commands.allSatisfy { isInSlot($0.key) && $0.destination.map(isInSlot) != false }
+            && guards.allSatisfy { isInSlot($0.key) }
+    }
+
+    public mutating func adjustExpiries(_ adjust: (KeyLifetime) -> KeyLifetime) {
+        for index in commands.indices {
+            if let expiry = commands[index].expiry { commands[index].expiry = adjust(expiry) }
+        }
+    }
+
+    /// Describes a violated limit. For the commands that `KvTransaction` can express, it agrees with `KvTransaction.flaw`.
+    public var validationError: String? {
+        if commands.count == 1, guards.isEmpty, traits.contains(.returnsRecord) { return Self.keyError(key) }
+        guard form == .transaction else { return Self.keyError(key) ?? commands[0].validationError }
+        guard !commands.isEmpty else { return "the transaction has no steps" }
+        guard commands.count + guards.count <= Limits.transactionStepsMax else {
+            return
+                "the transaction has \(commands.count + guards.count) steps; the limit is \(Limits.transactionStepsMax)"
+        }
+        guard payloadBytes <= Limits.transactionPayloadMax else {
+            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax)"
+        }
+        if traits.contains(.prefix), commands.count(where: { $0.traits.contains(.prefix) }) > Limits.transactionListsMax
+        {
+            return "at most \(Limits.transactionListsMax) steps of a transaction list or delete many keys"
+        }
+        for command in commands {
+            if let error = validationError(of: command) { return error }
+        }
+        guard isInOneSlot, guards.allSatisfy({ !$0.key.isEmpty }) else {
+            return "the keys of a transaction must be in one slot; give them the same {tag}"
+        }
+        return nil
+    }
+
+    private func validationError(of command: any KeyCommand) -> String? {
+        if let error = Self.keyError(command.key) ?? command.destination.flatMap(Self.keyError) { return error }
+        switch command.expiry {
+        case .lasts(let time)? where time > Limits.timeMax, .until(let time)? where time > Limits.timeMax:
+            return "a TTL or expiry time must be at most \(Limits.timeMax) ms, not \(time)"
+        default: break
+        }
+        guard commands.indices.contains(command.skipsOnFailure) else {
+            return "a check can't skip \(command.skipsOnFailure) of \(commands.count) steps"
+        }
+        if command.traits.contains(.prefix), !Slot.isFixed(byPrefix: command.key) {
+            return "a prefix or range must include a whole {tag}, such as \"{ann}\", so that its keys are in one slot"
+        }
+        return command.validationError
+    }
+
+    private static func keyError(_ key: [UInt8]) -> String? {
+        do throws(KeyspaceError) { try Limits.check(key: key) } catch { return error.description }
+        return nil
+    }
+}

@@ -1,0 +1,124 @@
+internal import DequeModule
+internal import FlotillaDataModel
+internal import FlotillaRESP
+internal import FlotillaTelemetry
+internal import Keyspace
+internal import NIOCore
+internal import RaftHost
+internal import Synchronization
+
+/// Passes a connection's key commands to the request pipeline, and turns the results into replies.
+extension RedisConnection {
+    func startRound(_ context: ChannelHandlerContext) {
+        // A pending redirect holds back the queue, and so does a client that does not read its replies.
+        guard queue.canStartRound, running == queue.count, context.channel.isWritable, let arrivals else { return }
+        let (group, pipeline): (LocalGroup, RequestPipeline) = (desk.group, desk.pipeline)
+        let needsMap: Bool = queue.count > 1
+        let topology: CommandQueue.Topology = CommandQueue.Topology(
+            map: needsMap ? group.map : nil, ledGroup: needsMap && desk.isProxy && group.isLeader ? group.gid : nil,
+            logsBatches: group.supportsBatches)
+        // After a refused WATCH, a pipelined transaction would run unguarded.
+        let isWatch: Bool = isExclusive && owed.last?.watched != nil
+        var submission: RequestPipeline.Submission = RequestPipeline.Submission()
+        queue.startRound(in: topology) { index, next in
+            let request: Request = Request(
+                .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: arrivals)
+            request.ignoresBackpressure = isWatch
+            return pipeline.process(request, in: &submission)
+        }
+        pipeline.submit(&submission)
+    }
+
+    func receiveArrivals(_ context: ChannelHandlerContext) {
+        guard let arrivals else { return }
+        for arrival in arrivals.take() {
+            switch arrival {
+            case .result(let index, let result, let bytes):
+                // The charge ends when the oldest pending reply is written, together with the rest of its round.
+                owed.first?.bytes += bytes
+                for completion in queue.finish(index, result) { complete(completion) }
+            case .reply(let number, let reply, let bytes, let isLast):
+                owed[number - first].bytes += bytes
+                if isLast { isEnding = true }
+                finish(owed[number - first], with: reply)
+            }
+        }
+        work(context)
+    }
+
+    func complete(_ completion: CommandQueue.Completion) {
+        switch completion {
+        case .executed(let number, let outcome, let range):
+            let pending: OwedAnswer = owed[number - first]
+            if let watched = pending.watched { return finish(pending, with: conversation.watches(watched, outcome)) }
+            let reply: RESPValue = pending.reading?(outcome.answers[range], time: outcome.time) ?? .ok
+            guard case .array(let replies) = reply, let questions = pending.reading?.questions, !questions.isEmpty
+            else { return finish(pending, with: reply) }
+            findOut(number) { [desk, id, caller] counts in
+                let reply: RESPValue = await desk.complete(replies, questions, for: id, caller, counts: counts)
+                return (reply, false)
+            }
+        case .failed(let number, let slot, let error):
+            if error.code == .outcomeUnknown { isEnding = true }
+            if let reply = desk.refusal(error, slot: slot) { return finish(owed[number - first], with: reply) }
+            findOut(number) { [desk] _ in
+                let reply: RESPValue = await desk.findRefusal(error, slot: slot)
+                return (reply, false)
+            }
+        }
+    }
+
+    private func finish(_ pending: OwedAnswer, with reply: RESPValue) {
+        if reply.isRedirection { desk.meters.redirects.add() }
+        running -= 1
+        pending.answer = reply
+    }
+
+    /// Runs a command with keys in several slots, a few slots at a time.
+    func scatter(_ parts: [Conversation.Part], _ reading: Conversation.Reading, number: Int) {
+        guard let arrivals else { return }
+        let (desk, caller, load): (RedisDesk, Caller, AnswerLoad) = (desk, caller, load)
+        owed[number - first].bytes += arrivals.charge(parts.reduce(0) { $0 + $1.transaction.payloadBytes })
+        let state: Mutex<Scatter> = Mutex(Scatter(parts))
+        @Sendable func perform(_ step: Scatter.Step) {
+            switch step {
+            case .wait: break
+            case .done(.success(let outcome)):
+                let reply: RESPValue = reading(outcome)
+                arrivals.add(.reply(number: number, reply, bytes: arrivals.charge(reply.payloadBytes), isLast: false))
+            case .done(.failure(let error)):
+                let reply: RESPValue = .refusal(error, slot: 0, other: nil)
+                arrivals.add(.reply(number: number, reply, bytes: 0, isLast: error.code == .outcomeUnknown))
+            case .ask(let wave):
+                if load.isFull, parts[wave.lowerBound].transaction.isRead {
+                    return perform(.done(.failure(.unreadResponses)))
+                }
+                for index in wave {
+                    desk.pipeline.perform(.execute(CommandBatch(parts[index].transaction)), for: caller, forwards: true)
+                    { result in
+                        perform(state.withLock { $0.heard(result.outcome, of: index) })
+                    }
+                }
+            }
+        }
+        perform(state.withLock { $0.next() })
+    }
+
+    /// Records the latency of the replies that are about to be sent. Equal commands that arrived together take one lock.
+    func recordLatencies() {
+        var index: Int = 0
+        var now: UInt64 = 0
+        while index < owed.count, owed[index].isAnswered {
+            let start: Int = index
+            index += 1
+            guard let command = owed[start].command else { continue }
+            while index < owed.count, case let next = owed[index], next.isAnswered,
+                next.command?.start == command.start, next.command?.name == command.name
+            { index += 1 }
+            if now == 0 { now = HostClock.nanoseconds() }
+            desk.meters.answered(command.name, times: index - start, from: command.start, to: now, of: id) {
+                command.words.shortened
+            }
+        }
+    }
+}

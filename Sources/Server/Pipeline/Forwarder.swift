@@ -1,0 +1,73 @@
+internal import Bytes
+internal import Client
+internal import FlotillaDataModel
+internal import Keyspace
+internal import Synchronization
+
+/// Sends requests to the owner's leader as a client of the cluster, which retries and executes each write once.
+final class Forwarder: Sendable {
+    typealias Completion = @Sendable (KvResponse.Result) -> Void
+
+    private let client: FlotillaClient
+    /// Bounds the writes in flight that return values. Each group has its own, so that an outage delays no other group.
+    private let gates: Mutex<[GroupID: AnswerGate]> = Mutex([:])
+
+    init(_ options: ServeOptions) {
+        var clientOptions: FlotillaClient.Options = FlotillaClient.Options()
+        clientOptions.security = options.clientSecurity
+        client = FlotillaClient(
+            endpoints: options.isController ? options.cluster : options.controllers, options: clientOptions)
+    }
+
+    func close() { client.close() }
+
+    /// - Parameter encodesBatches: false while a node of the cluster may understand only the released request types.
+    func forward(_ request: Request, owner: GroupID, encodesBatches: Bool, done: @escaping Completion) {
+        guard !request.isRead, let batch = request.batch, batch.traits.contains(.returnsValues) else {
+            return send(request, encodesBatches: encodesBatches, done: done)
+        }
+        let gate: AnswerGate = gates.withLock { gates in
+            let gate: AnswerGate = gates[owner] ?? AnswerGate(64, bytesMax: 64 << 20)
+            gates[owner] = gate
+            return gate
+        }
+        let place: AnswerGate.Place = gate.enter(batch.payloadBytes) {
+            self.send(request, encodesBatches: encodesBatches) { result in
+                done(result)
+                gate.leave()
+            }
+        }
+        if place == .none { done(.failed(.overloaded)) }
+    }
+
+    private func send(_ request: Request, encodesBatches: Bool, done: @escaping Completion) {
+        if let error = request.backpressure { return done(.failed(error)) }
+        guard let operation = encode(request, encodesBatches: encodesBatches) else {
+            return done(
+                .failed(KvError(.failedPrecondition, "this request cannot be forwarded; send it to the leader")))
+        }
+        client.forward(
+            operation, key: request.batch?.first.key, shard: request.shard ?? 0, isRead: request.isRead,
+            timeout: request.caller.remainingTime, isCancelled: { request.caller.isGone }
+        ) { result in
+            // Discarding a read's result is safe, and bounds the memory of a client that does not read.
+            if request.isRead, let error = request.backpressure { done(.failed(error)) } else { done(result) }
+        }
+    }
+
+    private func encode(_ request: Request, encodesBatches: Bool) -> KvRequest.Operation? {
+        switch request.operation {
+        case .execute(let batch):
+            guard encodesBatches, batch.first.form == .transaction else {
+                return batch.first.releasedRequest(request.session)
+            }
+            var transaction: KvTransaction = KvTransaction([])
+            transaction.encodedBatch = ByteWriter.bytes(batch.encode)
+            return .transact(transaction, request.session)
+        case .scan(let scan): return .scan(scan)
+        case .listSessions(let page): return .listSessions(page)
+        case .closeSession(let shard, let token): return .closeSession(shard, token: token)
+        case .clear: return nil
+        }
+    }
+}

@@ -1,0 +1,79 @@
+internal import FlotillaDataModel
+internal import FlotillaSharding
+internal import Keyspace
+
+/// Admit stage: deadline, limits, cluster version, disk space and migration throttling.
+extension RequestPipeline {
+    /// The throttle admits a request as a whole, so a larger batch would overshoot it.
+    private static let throttledBatchBytesMax: Int = 64 << 10
+
+    func admit(_ request: Request) -> KvError? {
+        if request.caller.isGone { return .dropped }
+        if let error = checkLimits(request) { return error }
+        // The owner checks its own state for a forwarded request.
+        guard !request.isRead, request.routing != .remote, let group else { return nil }
+        return checkVersion(request, in: group) ?? checkSpace(request, in: group)
+    }
+
+    private func checkLimits(_ request: Request) -> KvError? {
+        if let message = request.session?.flaw { return KvError(.invalidArgument, message) }
+        switch request.operation {
+        case .execute: return request.checkTransactions { $0.validationError.map { KvError(.invalidArgument, $0) } }
+        case .closeSession(_, let token) where token.count != SessionStamp.tokenBytes:
+            return KvError(.invalidArgument, "a session token has \(SessionStamp.tokenBytes) bytes")
+        default:
+            guard let shard = request.shard, case let count = group?.shardCount ?? Limits.shardCountMax,
+                shard.index >= count
+            else { return nil }
+            return KvError(.invalidArgument, "shard \(shard) is out of range; there are shards 0 to \(count - 1)")
+        }
+    }
+
+    /// Release 70b7754 can decode neither a batch nor `absentSince`.
+    private func checkVersion(_ request: Request, in group: LocalGroup) -> KvError? {
+        guard !group.supportsBatches else { return nil }
+        request.truncate(to: 1)
+        guard request.batch?.first.guards.contains(where: { $0.absentSince > 0 }) == true,
+            (try? group.node.activeVersion()) ?? .v2 < .v3
+        else { return nil }
+        return KvError(.failedPrecondition, "absent_since needs cluster version 3; run `flotilla upgrade finalize`")
+    }
+
+    private func checkSpace(_ request: Request, in group: LocalGroup) -> KvError? {
+        guard group.node.space.isShort, group.isLeader else { return nil }
+        return request.checkTransactions { $0.traits.contains(.addsData) ? .diskFull : nil }
+    }
+
+    /// Slows down writes to a shard that is being copied. Returns false if the request is routed later, or was refused.
+    func throttle(_ request: Request, in submission: inout Submission) -> Bool {
+        guard !request.isRead, request.routing != .remote, let group, group.source.maySlow, let batch = request.batch
+        else { return true }
+        var charges: [ShardID: Int] = [:]
+        var (count, bytes): (Int, Int) = (0, 0)
+        while count < batch.count, bytes < Self.throttledBatchBytesMax {
+            let transaction: Transaction = batch[count]
+            (count, bytes) = (count + 1, bytes + transaction.payloadBytes)
+            if !transaction.isRead, let shard = group.shard(of: transaction) {
+                charges[shard, default: 0] += transaction.payloadBytes
+            }
+        }
+        request.truncate(to: count)
+        // A queued request resumes on another thread, and must not overtake the earlier ones.
+        submit(&submission)
+        return charge(charges.map { ($0.key, $0.value) }[...], for: request, in: group)
+    }
+
+    private func charge(_ charges: ArraySlice<(ShardID, Int)>, for request: Request, in group: LocalGroup) -> Bool {
+        charges.indices.allSatisfy { index in
+            let (shard, bytes): (ShardID, Int) = charges[index]
+            return group.source.admits(bytes, to: shard) { [self] isAdmitted in
+                guard !request.caller.isGone else { return reply(to: request, .failed(.dropped)) }
+                guard isAdmitted else { return reroute(request, after: .throttled(shard)) }
+                guard charge(charges[(index + 1)...], for: request, in: group) else { return }
+                var submission: Submission = Submission()
+                _ = route(request, in: &submission)
+                submit(&submission)
+            }
+        }
+    }
+}

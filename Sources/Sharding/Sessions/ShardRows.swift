@@ -1,0 +1,9 @@
+internal import FlotillaDataModel
+
+/// The rows of a shard's family, by the first byte of their key. `KeyRows` has the rows of user keys.
+public enum ShardRows {
+    /// Token (16 bytes) -> `SessionRow`.
+    public static let session: UInt8 = 0x01
+    /// End (8 bytes, big-endian), token -> `SessionEndRow`: which sessions end first, and whose they are.
+    public static let sessionEnd: UInt8 = 0x02
+}
