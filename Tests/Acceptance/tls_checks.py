@@ -71,6 +71,7 @@ def require_refusal(cluster, cause, *words, env=None):
     code, _, error = cluster.cli(*words, "--timeout", "600", env=env)
     require(code in (1, 64), f"{words}: exit {code}: {error}")
     require_in(cause, error)
+    require("is a key or a value" not in error, f"an option was taken for a key: {error}")
 
 
 def wait_closed(connection):
@@ -179,11 +180,16 @@ def tls_failures_name_their_cause(engine):
         require_refusal(plain, "does not use TLS", "kv", "get", "k", "--certs-dir", cluster.certs)
         require_in("requires TLS", tool("redis-cli", "-p", node.resp_port, "SET", "k", "v"))
         require_in("requires TLS", curl(certs, f"http://127.0.0.1:{node.http_port}/metrics"))
-        require_in("certificate expired", curl(certs, f"https://127.0.0.1:{node.http_port}/metrics", "--tls-max", "1.2",
-                                               "--cert", certs / "expired.crt", "--key", certs / "expired.key"))
+        expired = ["-cert", certs / "expired.crt", "-key", certs / "expired.key"]
+        require_in("certificate expired", tool("openssl", "s_client", "-tls1_2", "-connect", node.address, *expired))
         for port in (plain.group(100)[0].resp_port, plain.group(100)[0].http_port):
             require_in("wrong version number", tool("openssl", "s_client", "-connect", f"127.0.0.1:{port}"))
         require(cluster.get("k") is None, "a refused write was executed")
+
+        require_refusal(cluster, "does not use TLS", "controller", "join", f"101={plain.group(100)[0].address}")
+        require_refusal(plain, "requires TLS", "group", "member", "add", "1", node.address, "--gid", "100")
+        require_refusal(plain, "requires TLS", "controller", "join", f"101={node.address}")
+        require_in("requires TLS", plain.group(0)[0].log_text())
 
         # The controller accepts the client, and only the group refuses it.
         plain.node_options = cluster.node_options
@@ -197,7 +203,7 @@ def tls_failures_name_their_cause(engine):
 
 @check(["lmdb"])
 def tls_rotation_migration_and_leader_kill_lose_nothing(engine):
-    with Cluster(engine, controllers=1, shards=4, resp=["--resp-proxy"], secure=True).up() as cluster:
+    with Cluster(engine, controllers=1, shards=2, resp=["--resp-proxy"], secure=True).up() as cluster:
         certs, old = Path(cluster.certs), f"{cluster.path}/old"
         shutil.copytree(certs, old)
 

@@ -65,16 +65,16 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
                 metadata)
             loop.execute { self.begin(call, head) }
         }
-        defer { call.cancel() }
+        defer {
+            call.cancel()
+            if let denial: String = call.denial {
+                security.log?.connectionFailed("\(endpoint) refused this node: \(denial.debugDescription)")
+            }
+        }
         let stream = RPCStream(
             descriptor: descriptor, inbound: Inbound(wrapping: OutgoingCall.Answers(call: call)),
             outbound: Outbound(wrapping: call))
-        do {
-            return try await body(stream, ClientContext(descriptor: descriptor, remotePeer: "", localPeer: ""))
-        } catch let error as RPCError where error.isDenial {
-            security.log?.connectionFailed("\(endpoint) refused this node: \(error.message.debugDescription)")
-            throw error
-        }
+        return try await body(stream, ClientContext(descriptor: descriptor, remotePeer: "", localPeer: ""))
     }
 
     // MARK: - On the event loop

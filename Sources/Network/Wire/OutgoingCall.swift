@@ -13,6 +13,7 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
         var hasAllRequests = false
         var unreadBytes = 0
         var isOver = false
+        var denial: String?
     }
 
     /// Beyond this the window isn't opened.
@@ -34,6 +35,9 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
     }
 
     var isOver: Bool { state.withLock { $0.isOver } }
+
+    /// The server's message, if it refused the caller's identity or rights.
+    var denial: String? { state.withLock { $0.denial } }
 
     /// The first one stands. Nothing more leaves afterwards.
     func conclude(_ failure: RPCError?) {
@@ -77,7 +81,10 @@ final class OutgoingCall: StreamSpeaker, ClosableRPCWriterProtocol {
         parts.continuation.yield(.message(Array(message)))
     }
 
-    func heardAll(_ failure: RPCError?) { conclude(failure) }
+    func heardAll(_ failure: RPCError?) {
+        if let failure, failure.isDenial { state.withLock { $0.denial = failure.message } }
+        conclude(failure)
+    }
 
     func end() { conclude(RPCError(code: .unavailable, message: "the call ended before the response was complete")) }
 

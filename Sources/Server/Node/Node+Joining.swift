@@ -1,3 +1,4 @@
+internal import FlotillaTLS
 internal import Keyspace
 internal import RaftLog
 
@@ -49,6 +50,7 @@ extension Node {
             do {
                 return try await calls.whoIs(address, gid: gid, from: id, incarnation)
             } catch {
+                if error is TLSError { throw KvError(.failedPrecondition, "\(error)") }
                 if let refusal = refusal(in: error) { throw KvError(.failedPrecondition, refusal.message) }
                 guard ContinuousClock.now < end, !Task.isCancelled else {
                     throw KvError.joiningNodeUnreachable(address, gid: gid)

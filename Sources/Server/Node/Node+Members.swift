@@ -1,3 +1,4 @@
+internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -153,7 +154,12 @@ extension Node {
         guard Address(toCall: address) != nil else {
             throw KvError(.invalidArgument, "\"\(address)\" is not an address; give HOST:PORT")
         }
-        guard let answer = await identify(address) else {
+        let answer: Identified
+        do {
+            answer = try await calls.whoIs(address, gid: options.gid, from: self.id, incarnation)
+        } catch let error as TLSError {
+            throw KvError(.failedPrecondition, error.description)
+        } catch {
             throw KvError(
                 .unavailable, "no node of this group answers at \(address); start it first, then repeat the command"
             )

@@ -54,7 +54,7 @@ struct PeerCalls: Sendable {
         try? await whoIs(address, gid: gid, from: id, incarnation)
     }
 
-    /// The same, with the reason of a failure: a `KvError` if somebody has answered.
+    /// The same, with the reason of a failure: a `TLSError`, or a `KvError` if somebody has answered.
     func whoIs(
         _ address: String, gid: GroupID, from id: ReplicaID, _ incarnation: Incarnation
     ) async throws -> Identified {
@@ -63,7 +63,12 @@ struct PeerCalls: Sendable {
         request.gid = gid.rawValue
         request.from = id.rawValue
         request.incarnation = Data(incarnation.bytes)
-        let response = try await peer.identify(request, options: .flotilla(timeout: .seconds(1)))
+        let response: Flotilla_V1_IdentifyResponse
+        do {
+            response = try await peer.identify(request, options: .flotilla(timeout: .seconds(1)))
+        } catch let error as RPCError where error.isHandshakeFailure || error.isDenial {
+            throw TLSError(error.isDenial ? "\(address) refused this node: \(error.message)" : error.message)
+        }
         guard let found = Incarnation(bytes: response.incarnation.array) else {
             throw KvError(.internal, "the node at \(address) did not report its incarnation")
         }

@@ -3,7 +3,10 @@ package enum DashHint {
     private static let operands = [
         "get": "KEY", "put": "KEY VALUE", "append": "KEY VALUE", "delete": "KEY", "cas": "KEY EXPECTED VALUE",
     ]
-    private static let takeValues: Set = ["--endpoints", "--write-out", "-w", "--timeout"]
+    private static let takeValues: Set = [
+        "--endpoints", "--write-out", "-w", "--timeout", "--certs-dir", "--tls-ca", "--tls-cert", "--tls-key", "--user",
+        "--password-file",
+    ]
     private static let flags: Set = ["--absent", "--remove", "--help", "-h", "--version"]
 
     /// - Parameter words: the program's arguments, which it couldn't read.

@@ -61,6 +61,8 @@ final class TLSSession: ChannelDuplexHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // Many clients omit close_notify. All our protocols delimit their messages, so truncation is detected anyway.
         if case .uncleanShutdown? = error as? NIOSSLError { return }
+        // In TLS 1.3 a client learns only after its handshake that its certificate was rejected.
+        guard identity == nil || dialed != nil else { return context.fireErrorCaught(error) }
         let diagnosis: HandshakeDiagnosis = HandshakeDiagnosis(
             subject: "its certificate", certificate: identity == nil ? peerCertificate(context) : nil,
             caPath: store.current.source.ca.path, host: dialed?.host)
