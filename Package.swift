@@ -94,6 +94,12 @@ var targets: [Target] = [
         name: "FlotillaDataModel", dependencies: ["Bytes", "Keyspace"], path: "Sources/DataModel",
         swiftSettings: settings),
 
+    // Users, roles and permission checks. Pure.
+    .target(
+        name: "FlotillaAuth", dependencies: ["FlotillaDataModel", "Bytes", "Keyspace"], path: "Sources/Auth",
+        swiftSettings: settings),
+    .testTarget(name: "AuthTests", dependencies: ["Bytes", "FlotillaAuth", "Keyspace"], swiftSettings: tests),
+
     // What a client decides: whom to ask, how often, when to wait, and what can be said at the end. Pure.
     .target(
         name: "FlotillaClientCore", dependencies: ["Bytes", "Keyspace"], path: "Sources/Client/Core",
@@ -166,7 +172,8 @@ var targets: [Target] = [
 
     // What Redis' clients say and hear. Pure.
     .target(
-        name: "FlotillaRESP", dependencies: ["FlotillaDataModel", "Bytes", "Keyspace"], path: "Sources/Network/RESP",
+        name: "FlotillaRESP", dependencies: ["FlotillaAuth", "FlotillaDataModel", "Bytes", "Keyspace"],
+        path: "Sources/Network/RESP",
         swiftSettings: settings
     ),
     // What scripts/fuzz has libFuzzer call.
@@ -174,19 +181,23 @@ var targets: [Target] = [
         name: "FlotillaRedisFuzz", dependencies: ["FlotillaDataModel", "Keyspace", "FlotillaRESP"], path: "Tests/Fuzz",
         swiftSettings: settings),
     .testTarget(
-        name: "RESPTests", dependencies: ["FlotillaDataModel", "Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"],
+        name: "RESPTests",
+        dependencies: ["FlotillaAuth", "FlotillaDataModel", "Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"],
         swiftSettings: tests),
 
     // The shard map, the group machine, sessions and migration, all pure.
     .target(
         name: "FlotillaSharding",
-        dependencies: ["FlotillaDataModel", "Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry"],
+        dependencies: [
+            "FlotillaAuth", "FlotillaDataModel", "Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry",
+        ],
         path: "Sources/Sharding",
         swiftSettings: settings),
     .testTarget(
         name: "ShardingTests",
         dependencies: [
-            "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaSharding", "RaftLog", "Engines",
+            "FlotillaAuth", "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaSharding", "RaftLog",
+            "Engines",
             "FlotillaTelemetry",
         ],
         swiftSettings: tests),
@@ -219,7 +230,9 @@ var targets: [Target] = [
     // Offline tools: stopped directories, snapshots, backups.
     .target(
         name: "FlotillaInspect",
-        dependencies: ["FlotillaDataModel", "Bytes", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
+        dependencies: [
+            "FlotillaAuth", "FlotillaDataModel", "Bytes", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
+        ],
         path: "Sources/Inspect", swiftSettings: settings),
     // What all commands share: exit codes, notes, forms of output.
     .target(
@@ -335,7 +348,7 @@ if !coreOnly {
         .target(
             name: "Wire",
             dependencies: [
-                "FlotillaTLS",
+                "FlotillaAuth", "FlotillaTLS",
                 "Bytes", "Keyspace", "FlotillaTelemetry", grpcCore, grpcProtobuf, protobuf,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP2", package: "swift-nio-http2"),
@@ -343,7 +356,8 @@ if !coreOnly {
             ], path: "Sources/Network/Wire",
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
-            name: "Client", dependencies: ["Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
+            name: "Client",
+            dependencies: ["FlotillaAuth", "Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
             exclude: ["Core"],
             swiftSettings: settings),
         .testTarget(
@@ -360,7 +374,7 @@ if !coreOnly {
         .target(
             name: "FlotillaHTTPService",
             dependencies: [
-                "FlotillaTLS",
+                "FlotillaAuth", "FlotillaTLS",
                 "FlotillaAdmission", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ], path: "Sources/Network/HTTP",
@@ -368,7 +382,8 @@ if !coreOnly {
         .target(
             name: "FlotillaServer",
             dependencies: [
-                "FlotillaDataModel",
+                "FlotillaAuth", protobuf, .product(name: "Crypto", package: "swift-crypto"),
+                .product(name: "CryptoExtras", package: "swift-crypto"), "FlotillaDataModel",
                 "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
                 "RaftHost", "RaftLog",
@@ -381,7 +396,8 @@ if !coreOnly {
         .testTarget(
             name: "ServerTests",
             dependencies: [
-                "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes", "FlotillaServer",
+                logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes",
+                "FlotillaServer",
                 "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
                 "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
@@ -396,7 +412,7 @@ if !coreOnly {
         .target(
             name: "FlotillaDashboard",
             dependencies: [
-                "FlotillaTLS",
+                "FlotillaAuth", "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
                 "FlotillaHTTPService", "Keyspace",
                 "FlotillaSharding",
@@ -412,7 +428,7 @@ if !coreOnly {
         .target(
             name: "FlotillaCommands",
             dependencies: [
-                "FlotillaTLS",
+                "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect",
                 "FlotillaInspectCommands",

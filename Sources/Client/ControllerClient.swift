@@ -182,26 +182,40 @@ public final class ControllerClient: Sendable {
         }
     }
 
-    private static func requestID() -> Data { Data(RandomBytes.make(16)) }
+    static func requestID() -> Data { Data(RandomBytes.make(16)) }
 
     private typealias Request =
         @Sendable (Flotilla_V1_Controller.Client<Connection.Transport>, CallOptions) async throws ->
         Flotilla_V1_ConfigResponse
 
-    private enum Answer: Sendable {
-        case done(Flotilla_V1_ConfigResponse)
+    typealias Attempt<Response> = @Sendable (GRPCClient<Connection.Transport>, CallOptions) async throws -> Response
+
+    private enum Answer<Response: Sendable>: Sendable {
+        case done(Response)
         case refused(KvError)
         case rejected(Rejection)
         /// - Parameter hasLeft: the request may have reached the node.
         case silent(hasLeft: Bool)
     }
 
-    /// Does what the core says until the call is over.
-    ///
-    /// - Parameter changes: whether an attempt that had no answer may have changed something.
     private func call(
         patience: Duration? = nil, changes: Bool = false, waitsForNodes: Bool = false, _ body: Request
     ) async throws(ClientError) -> HeldMap {
+        let response: Flotilla_V1_ConfigResponse = try await callLeader(
+            patience: patience, changes: changes, waitsForNodes: waitsForNodes
+        ) {
+            try await body(Flotilla_V1_Controller.Client(wrapping: $0), $1)
+        }
+        places.withLock { $0.learn(response.controllers) }
+        return HeldMap(response.config)
+    }
+
+    /// Does what the core says until the call is over.
+    ///
+    /// - Parameter changes: whether an attempt that had no answer may have changed something.
+    func callLeader<Response: Sendable>(
+        patience: Duration? = nil, changes: Bool = false, waitsForNodes: Bool = false, _ body: Attempt<Response>
+    ) async throws(ClientError) -> Response {
         let endpoints = places.withLock { $0.addresses }
         let within = patience ?? deadline
         let now = ClientClock.now
@@ -217,8 +231,7 @@ public final class ControllerClient: Sendable {
                 switch await ask(address, patience, body) {
                 case .done(let response):
                     state.withLock { core.answered(&$0) }
-                    places.withLock { $0.learn(response.controllers) }
-                    return HeldMap(response.config)
+                    return response
                 case .refused(let error): step = state.withLock { core.refused(error, &$0, now: ClientClock.now) }
                 case .rejected(let rejection):
                     step = state.withLock { core.rejected(rejection, &$0, now: ClientClock.now) }
@@ -238,15 +251,16 @@ public final class ControllerClient: Sendable {
         }
     }
 
-    private func ask(_ address: String, _ patience: Duration, _ body: Request) async -> Answer {
+    private func ask<Response>(_ address: String, _ patience: Duration, _ body: Attempt<Response>) async -> Answer<
+        Response
+    > {
         guard let endpoint = Address(toCall: address) else { return .silent(hasLeft: false) }
         let departure = Departure()
         do {
             let connection = connections.connection(to: endpoint)
             return .done(
                 try await departure.watch {
-                    try await body(
-                        Flotilla_V1_Controller.Client(wrapping: connection.client), .flotilla(timeout: patience))
+                    try await body(connection.client, .flotilla(timeout: patience))
                 })
         } catch {
             if let rejection: Rejection = Rejection(error) { return .rejected(rejection) }

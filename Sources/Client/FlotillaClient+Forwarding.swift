@@ -9,7 +9,8 @@ extension FlotillaClient {
     ///   - isCancelled: checked before each retry.
     ///   - done: called once, on any thread.
     package func forward(
-        _ operation: KvRequest.Operation, key: [UInt8]?, shard: ShardID, isRead: Bool, timeout: Duration?,
+        _ operation: KvRequest.Operation, onBehalfOf user: String?, key: [UInt8]?, shard: ShardID, isRead: Bool,
+        timeout: Duration?,
         isCancelled: @escaping @Sendable () -> Bool, done: @escaping @Sendable (KvResponse.Result) -> Void
     ) {
         let needsSession: Bool =
@@ -20,6 +21,7 @@ extension FlotillaClient {
         var call: KvCall = KvCall(
             key.map { .key($0) } ?? .shard(shard), isWrite: needsSession, changes: !isRead,
             end: ClientClock.now + min(timeout ?? options.deadline, options.deadline))
+        call.onBehalfOf = user
         call.isAbandoned = isCancelled
         call.relaysSessionErrors = !needsSession
         carryOut(call) { session in

@@ -320,7 +320,7 @@ public final class FlotillaClient: Sendable {
             let step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
             if case .done(let result) = step { done(.success(result)) } else { persist(call, from: step) }
         }
-        let asked = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation(ask.stamp))
+        let asked: KvRequest = call.request(ask, operation(ask.stamp))
         stream.send(asked, ask.patience, for: waiter)
     }
 
@@ -361,7 +361,7 @@ public final class FlotillaClient: Sendable {
         while true {
             switch step {
             case .ask(let ask):
-                let asked = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation(ask.stamp))
+                let asked: KvRequest = call.request(ask, operation(ask.stamp))
                 let outcome = await stream(ask.address)?.send(asked, ask.patience) ?? .notSent
                 step = state.withLock { call.heard(outcome, &$0, now: ClientClock.now) }
             case .askMap(let until):

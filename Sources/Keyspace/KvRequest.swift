@@ -20,6 +20,8 @@ public struct KvRequest: Sendable, Equatable {
     /// 0: the client doesn't say.
     public var cluster: UInt64
     public var operation: Operation
+    /// The user whose rights apply to a forwarded request. It counts only if the sender has a node certificate.
+    package var onBehalfOf: String?
     /// Asks a node that does not serve the key to forward the request instead of returning a redirect.
     public var forward: Bool = false
 

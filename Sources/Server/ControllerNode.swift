@@ -33,14 +33,18 @@ public final class ControllerNode: Sendable {
         let monitor = ControllerMonitor(node: node)
         let desk = ControllerDesk(node: node) { await activator.activateInitialVersion() }
         self.desk = desk
-        let pipeline: RequestPipeline = RequestPipeline(group: nil, options: options) { node.clusterID }
+        let pipeline: RequestPipeline = RequestPipeline(group: nil, options: options, access: node.access) {
+            node.clusterID
+        }
         forwarder = pipeline.forwarder
         let status = StatusService(node: node) { _, _, _ in }
+        let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
+            access: node.access,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
-                ControllerService(node: node, desk: desk, monitor: monitor),
+                controller, AuthService(node: node, editor: controller.policyEditor),
                 status, KvService(handler: pipeline),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ], connectionsMax: descriptors.grpc, memory: memory)
@@ -50,6 +54,7 @@ public final class ControllerNode: Sendable {
         }
         node.log.info("controller node \(options.id) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
+            Task { await PolicySync(node: node).run(nil) },
             Task {
                 do { try await node.start(nil) } catch is CancellationError {
                     return
@@ -58,7 +63,7 @@ public final class ControllerNode: Sendable {
                 }
                 desk.begin()
                 await monitor.run()
-            }
+            },
         ]
     }
 

@@ -37,7 +37,9 @@ public final class GroupNode: Sendable {
         let source = MoveSource(node: node)
         let arrivals = ArrivalLog()
         let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
-        let pipeline: RequestPipeline = RequestPipeline(group: group, options: options) { node.clusterID }
+        let pipeline: RequestPipeline = RequestPipeline(group: group, options: options, access: node.access) {
+            node.clusterID
+        }
         forwarder = pipeline.forwarder
         let meters = options.respPort.map { _ in RedisMeters() }
         let status = StatusService(node: node) { status, isExact, shards in
@@ -47,10 +49,12 @@ public final class GroupNode: Sendable {
         }
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
+            access: node.access,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
                 KvService(handler: pipeline),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
+                AuthService(node: node, editor: nil),
             ], connectionsMax: descriptors.grpc, memory: memory)
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
@@ -70,6 +74,7 @@ public final class GroupNode: Sendable {
         node.log.info(
             "node \(options.id) of group \(options.gid) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
+            Task { await PolicySync(node: node).run(controllers) },
             Task {
                 do {
                     // Before the replica can serve anything.
@@ -91,7 +96,7 @@ public final class GroupNode: Sendable {
                     tasks.addTask { await ConsistencyMonitor(comparer: source.comparer).run() }
                     await mover.run()
                 }
-            }
+            },
         ]
     }
 

@@ -6,6 +6,8 @@ import sys
 import time
 
 import abort_checks  # noqa: F401 (registers its checks)
+import auth_checks  # noqa: F401
+import auth_matrix_checks  # noqa: F401
 import browser_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401

@@ -54,6 +54,7 @@ class Browser:
         self.dialogs = []
         self.downloads = []
         self.requests = {}
+        self.credentials, self.login_prompts = None, 0
         try:
             self._connect(time.monotonic() + start_seconds)
         except BaseException:
@@ -120,10 +121,18 @@ class Browser:
 
     # The protocol
 
-    def call(self, method, seconds=30, **parameters):
+    def log_in(self, user, password):
+        """Fills in the browser's login prompt whenever it appears."""
+        self.credentials = {"response": "ProvideCredentials", "username": user, "password": password}
+        self.call("Fetch.enable", handleAuthRequests=True)
+
+    def _post(self, method, **parameters):
         self.number += 1
-        number = self.number
-        self.socket.send(json.dumps({"id": number, "method": method, "params": parameters}))
+        self.socket.send(json.dumps({"id": self.number, "method": method, "params": parameters}))
+        return self.number
+
+    def call(self, method, seconds=30, **parameters):
+        number = self._post(method, **parameters)
         deadline = time.monotonic() + seconds
         while number not in self.answers:
             self._receive(deadline - time.monotonic(), method)
@@ -159,6 +168,11 @@ class Browser:
             self.failed_requests.append((self.requests.get(event["requestId"], {}).get("url"), event["errorText"]))
         elif method == "Network.responseReceived" and event["response"]["status"] >= 400:
             self.failed_requests.append((event["response"]["url"], str(event["response"]["status"])))
+        elif method == "Fetch.requestPaused":
+            self._post("Fetch.continueRequest", requestId=event["requestId"])
+        elif method == "Fetch.authRequired":
+            self.login_prompts += 1
+            self._post("Fetch.continueWithAuth", requestId=event["requestId"], authChallengeResponse=self.credentials)
         elif method == "Page.javascriptDialogOpening":
             self.dialogs.append(event["message"])
             self.socket.send(json.dumps({"id": 0, "method": "Page.handleJavaScriptDialog", "params": {"accept": False}}))

@@ -159,7 +159,8 @@ import Testing
         let statuses = ErrorReport.Code.allCases.map { "\($0.rawValue) \($0.status)" }
         #expect(
             statuses == [
-                "bad-request 400", "forbidden 403", "not-found 404", "method-not-allowed 405", "conflict 409",
+                "bad-request 400", "unauthenticated 401", "forbidden 403", "not-found 404", "method-not-allowed 405",
+                "conflict 409",
                 "misdirected 421", "unavailable 503", "too-large 413", "outcome-unknown 504", "internal 500",
             ])
     }

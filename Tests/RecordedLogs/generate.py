@@ -29,6 +29,10 @@ def encode(*fields):
     return bytes(out)
 
 
+PASSWORD = encode(1, struct.pack("<I", 210_000), "salt", "hash")
+SESSION_MASK = bytes(range(16))
+
+
 def controller_log(version):
     def finish_migrations(*epochs, outcome=1):
         return [("", 5, shard, epoch, event) for epoch in epochs for shard in range(6) for event in (outcome, 3)]
@@ -51,6 +55,12 @@ def controller_log(version):
         shard_map = encode(1, 500, "cluster", 1, 1, 0, 1, "g1:1", 0, 6, *[1, 9, 0] * 6, 0)
         state = encode(1, len(log) + 1, len(shard_map), shard_map, 0, 0)
         log += [("", 18, len(state), state), *join(5), ("", 18, len(state), state)]
+        changes = [
+            (10,), (6, "shop", 2, 2, 3, "a/"), (1, "kim", PASSWORD, 1, "shop", SESSION_MASK), (4, "kim", 1, "admin"), (10,),
+            (3, "kim"), (8, "shop", 2, 1, 4, "a/"), (5, "kim", 1, "admin"), (9, "shop", 1, 2), (2, "kim", 0), (11,),
+            (7, "shop"), (3, "kim"),
+        ]
+        log += [(f"auth{number}", 19, *change) for number, change in enumerate(changes)]
     return log
 
 
@@ -126,6 +136,8 @@ def group_log(version):
         log.append((bounds(0), 9))
         log.append((23, 0, 21))
         log.append((30, bytes(8)))
+        policy = encode(1, struct.pack("<Q", 3), 1, 1, "kim", PASSWORD, 1, "ops", SESSION_MASK, 1, "ops", 1, 1)
+        log.append((40, len(policy), policy))
         write()
         log.extend((20, 17, 0, 2, 1, "watched", 1, since, 1, "watched", 1, "x", 0, 0) for since in (1, 1 << 60))
         batch = [(0, 0, 1, "b1", 1, "x" * 600, 0, 0), (0, 0, 1, "b1", 0), (0, 0, 1, "b2", 3, "y")] * 2

@@ -27,7 +27,8 @@ private struct Refusing: KvHandler {
     func aCallThatReachedAServerHasLeftAndOneThatFoundNoneHasNot() async throws {
         let address = try #require(Address("127.0.0.1:0"))
         let listener = try await GRPCListener(
-            address, services: [KvService(handler: Refusing())], connectionsMax: 10, memory: MemoryBudget())
+            address, access: .open, services: [KvService(handler: Refusing())], connectionsMax: 10,
+            memory: MemoryBudget())
         let endpoint = listener.endpoint
         let (reached, missed) = (Departure(), Departure())
         let connection = Connection(endpoint)

@@ -26,7 +26,8 @@ private struct Empty: KvHandler {
 
     private func listen(at address: Address) async throws -> GRPCListener {
         try await GRPCListener(
-            address, services: [KvService(handler: Empty())], connectionsMax: 100, memory: MemoryBudget())
+            address, access: .open, services: [KvService(handler: Empty())], connectionsMax: 100, memory: MemoryBudget()
+        )
     }
 
     @Test(.timeLimit(.minutes(20)))

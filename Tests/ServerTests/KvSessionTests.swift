@@ -28,7 +28,7 @@ private struct Echo: KvHandler {
     ) async throws {
         let address = try #require(Address("127.0.0.1:0"))
         let listener = try await GRPCListener(
-            address, services: [KvService(handler: handler)], connectionsMax: 100, memory: memory)
+            address, access: .open, services: [KvService(handler: handler)], connectionsMax: 100, memory: memory)
         let connection = Connection(listener.endpoint)
         do {
             try await body(Flotilla_V1_Kv.Client(wrapping: connection.client))

@@ -19,7 +19,8 @@ import Testing
     private func answer(
         _ path: String, method: String = "GET", failure: String? = nil, _ status: NodeStatus
     ) async -> HTTPAnswer {
-        await NodeHTTP(failure: { failure }, replica: { status }, status: { status }).answer(HTTPQuestion(method, path))
+        await NodeHTTP(failure: { failure }, replica: { status }, status: { status }).answer(
+            HTTPQuestion(method, path), access: .open)
     }
 
     @Test func aNodeIsReadyWhenItCanAnswer() async {

@@ -110,6 +110,7 @@ package struct Flotilla: AsyncParsableCommand {
         version: versionText,
         subcommands: [
             KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
-            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, CertCommand.self,
+            BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, UserCommand.self, RoleCommand.self,
+            AuthCommand.self, CertCommand.self,
         ])
 }

@@ -56,6 +56,8 @@ package struct KvCall: Sendable {
     package var isAbandoned: (@Sendable () -> Bool)?
     /// The session belongs to the original caller, so errors about it are results.
     package var relaysSessionErrors: Bool = false
+    /// The original caller of a forwarded request.
+    package var onBehalfOf: String?
 
     private let subject: Subject
     private let isWrite: Bool
@@ -230,6 +232,8 @@ package struct KvCall: Sendable {
         let wish = min(Self.retryAfterMax, .milliseconds(Int64(error.retryAfterMilliseconds)))
         switch error.code {
         case .invalidArgument: return refusedForGood(.invalidArgument, error.message, &state)
+        case .failedPrecondition where error.denial != nil:
+            return refusedForGood(.failedPrecondition, error.message, &state)
         case .noSpace: return refusedForGood(.noSpace, error.message, &state)
         case .internal: return refusedForGood(.internal, error.message, &state)
         case .sessionExpired where relaysSessionErrors && !mayHaveRun, .answerForgotten where relaysSessionErrors:
@@ -393,4 +397,13 @@ package struct KvCall: Sendable {
     }
 
     private func wall(_ now: Duration) -> UInt64 { wallAtStart &+ (now - start).wholeMilliseconds }
+}
+
+extension KvCall {
+    /// The request of one attempt. The stream assigns its ID.
+    package func request(_ ask: Ask, _ operation: KvRequest.Operation) -> KvRequest {
+        var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation)
+        request.onBehalfOf = onBehalfOf
+        return request
+    }
 }

@@ -36,7 +36,7 @@ extension ClusterModel {
         let count = config?.map.shardCount ?? 0
         guard count > 0 else { return [] }
         let all = groups.flatMap { group in
-            (group.answers ? group.speaker?.hotKeys ?? [] : []).map { hot in
+            (group.answers ? group.speaker?.hotKeys ?? [] : []).filter { isKeyVisible($0.key) }.map { hot in
                 Answer.HotKey(
                     key: Answer.Bytes(hot.key), shardId: Slot.shard(of: hot.key, shardCount: count), groupId: group.gid,
                     readsPerSecond: hot.reads.rounded3, writesPerSecond: hot.writes.rounded3)

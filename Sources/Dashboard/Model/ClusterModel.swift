@@ -54,6 +54,9 @@ public struct ClusterModel: Sendable {
     private(set) var moveLog = MoveLog()
     private(set) var historyLog = HistoryLog()
 
+    /// Hot keys that fail this test are left out of the responses.
+    package var isKeyVisible: @Sendable ([UInt8]) -> Bool = { _ in true }
+
     public init(settings: DashboardSettings) { self.settings = settings }
 
     func group(_ gid: GroupID) -> GroupState? {

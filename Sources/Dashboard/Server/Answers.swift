@@ -1,7 +1,9 @@
 internal import Client
+internal import FlotillaAuth
 internal import FlotillaDashboardModel
 internal import FlotillaHTTPService
 internal import FoundationEssentials
+internal import Keyspace
 
 /// A request that can't be answered as asked; see `docs/reference/dashboard-api.md`, "Errors".
 struct APIError: Error {
@@ -17,8 +19,10 @@ struct APIError: Error {
     }
 
     init(_ error: ClientError) {
+        let denial: KvError.Denial? = KvError.Denial(message: error.message)
         let code: ErrorReport.Code =
             switch error.code {
+            case _ where denial != nil: denial == .unauthenticated ? .unauthenticated : .forbidden
             case .invalidArgument: .badRequest
             case .notFound: .notFound
             case .failedPrecondition, .noSpace: .conflict
@@ -67,6 +71,7 @@ extension HTTPAnswer {
 
     static func failure(_ error: APIError) -> HTTPAnswer {
         let allow = error.allowed.isEmpty ? [] : [(name: "Allow", value: error.allowed.joined(separator: ", "))]
-        return json(error.code.status, ErrorReport(error.code, error.message), headers: allow)
+        let challenge: [(name: String, value: String)] = error.code == .unauthenticated ? [Credentials.challenge] : []
+        return json(error.code.status, ErrorReport(error.code, error.message), headers: allow + challenge)
     }
 }

@@ -15,6 +15,8 @@ public struct DashboardOptions: Sendable {
     public var hosts: [String]
     /// Serves HTTPS, and connects to the cluster with the same certificate; `nil`: plaintext.
     package var tls: ServerTLS?
+    /// While authentication is off, serve requests without a client certificate.
+    package var allowsAnonymous: Bool = true
 
     var security: ClientSecurity { ClientSecurity(OutgoingSecurity(tls?.certificates)) }
 

@@ -1,4 +1,5 @@
 internal import FlotillaAdmission
+internal import FlotillaAuth
 internal import FlotillaDashboardModel
 internal import FlotillaHTTPService
 internal import FoundationEssentials
@@ -28,7 +29,8 @@ public final class DashboardServer: Sendable {
                 version: version, allowActions: options.allowActions,
                 updateIntervalMs: UInt64(options.interval / .milliseconds(1))))
         let routes = Routes(
-            observer: observer, view: view, updates: updates, allowActions: options.allowActions,
+            logins: Logins(options, observer: observer), view: view, updates: updates,
+            allowActions: options.allowActions,
             requests: RequestGuard(hosts: options.hosts + [ProcessInfo.processInfo.hostName]))
         listener = try await HTTPListener(
             options.listen, tls: options.tls, connectionsMax: DescriptorBudget.httpAlone(limit: OpenFiles.raise()),
@@ -42,7 +44,7 @@ public final class DashboardServer: Sendable {
                 while !Task.isCancelled {
                     view.take(await observer.observe())
                     if updates.isHeard {
-                        do { updates.send(try view.frame()) } catch {
+                        do { updates.send(try view.frame(for: .unrestricted)) } catch {
                             log.error("can't encode the dashboard: \(error)")
                         }
                     }
@@ -80,11 +82,17 @@ final class ClusterView: Sendable {
     /// Values share their storage: a copy costs nothing, and who reads it keeps nobody waiting.
     var current: ClusterModel { model.withLock { $0 } }
 
-    func dashboard() -> Answer.Dashboard { current.dashboard() }
+    /// The model without the hot keys that a user may not read.
+    func current(for rights: Rights) -> ClusterModel {
+        var visible: ClusterModel = current
+        visible.isKeyVisible = { rights.canRead($0) }
+        return visible
+    }
 
     /// The newest state as a server-sent event.
-    func frame() throws -> [UInt8] {
+    func frame(for rights: Rights) throws -> [UInt8] {
         // JSON in one line: strings have no raw line ends.
-        Array("event: dashboard\ndata: ".utf8) + (try HTTPAnswer.encoded(dashboard())) + Array("\n\n".utf8)
+        Array("event: dashboard\ndata: ".utf8) + (try HTTPAnswer.encoded(current(for: rights).dashboard()))
+            + Array("\n\n".utf8)
     }
 }

@@ -12,16 +12,8 @@ struct KeyReader: Sendable {
     /// A page ends there: it is for people.
     private static let pageBytesMax = 4 << 20
 
-    private let client: FlotillaClient
-    private let view: ClusterView
-
-    init(controllers: [String], security: ClientSecurity, view: ClusterView) {
-        var options = FlotillaClient.Options()
-        options.deadline = .seconds(5)
-        options.security = security
-        client = FlotillaClient(endpoints: controllers, options: options)
-        self.view = view
-    }
+    let client: FlotillaClient
+    let view: ClusterView
 
     func get(_ question: HTTPQuestion) async throws -> Answer.KeyValue {
         guard let key = try bytes(question, "key") else { throw APIError(.badRequest, "give key= or keyBase64=") }

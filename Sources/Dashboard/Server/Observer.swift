@@ -16,7 +16,8 @@ final class Observer: Sendable {
     let controllers: [String]
     let controller: ControllerClient
     let status: StatusClient
-    let security: ClientSecurity
+    /// The nodes that responded to the last poll.
+    private let responsive: Mutex<[String]> = Mutex([])
     /// Where the controller's members say that they are.
     private let known: Mutex<[String]>
     private let began = ContinuousClock.now
@@ -27,9 +28,10 @@ final class Observer: Sendable {
         self.controllers = controllers
         controller = ControllerClient(endpoints: controllers, deadline: Self.patience, security: security)
         status = StatusClient(timeout: Self.patience, security: security)
-        self.security = security
         known = Mutex(controllers)
     }
+
+    var responsiveNodes: [String] { responsive.withLock { $0.isEmpty ? controllers : $0 } }
 
     private struct Target: Hashable, Sendable {
         var gid: GroupID
@@ -56,6 +58,7 @@ final class Observer: Sendable {
         let asked = Set(before)
         let nodes = await seen + ask(now.filter { !asked.contains($0) })
         learnControllers(nodes)
+        responsive.withLock { $0 = nodes.compactMap { if case .answered = $0.result { $0.address } else { nil } } }
         silent.withLock {
             $0 = Set(nodes.filter { if case .failed = $0.result { true } else { false } }.map(\.address))
         }

@@ -1,5 +1,6 @@
 internal import Bytes
 internal import Client
+internal import FlotillaAuth
 internal import FlotillaCDashboardPages
 internal import FlotillaDashboardModel
 internal import FlotillaHTTPService
@@ -10,46 +11,28 @@ internal import Synchronization
 
 /// The API of `docs/reference/dashboard-api.md`, and the pages.
 struct Routes: Sendable {
-    let observer: Observer
+    let logins: Logins
     let view: ClusterView
     let updates: Broadcast
     let allowActions: Bool
     let requests: RequestGuard
-    let keys: KeyReader
     private let checks = ContentChecks()
-
-    init(
-        observer: Observer, view: ClusterView, updates: Broadcast, allowActions: Bool, requests: RequestGuard
-    ) {
-        self.observer = observer
-        self.view = view
-        self.updates = updates
-        self.allowActions = allowActions
-        self.requests = requests
-        keys = KeyReader(controllers: observer.controllers, security: observer.security, view: view)
-    }
 
     func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
         do {
             if let objection = requests.misdirection(question) { throw APIError(.misdirected, objection) }
-            if question.path == "/api/actions/move" {
+            let route: Route = Route(path: question.path)
+            if route == .moveShard {
                 guard question.method == "POST" else {
                     throw APIError(.methodNotAllowed, "\(question.path) takes POST", allowed: ["POST"])
                 }
-                return try await move(question)
-            }
-            guard question.method == "GET" else {
+            } else if question.method != "GET" {
                 throw APIError(
                     .methodNotAllowed, "\(question.path) takes GET, not \(question.method)", allowed: ["GET", "HEAD"])
+            } else if question.path.hasPrefix("/api/"), let objection = RequestGuard.objection(toQuestion: question) {
+                throw APIError(.forbidden, objection)
             }
-            if question.path.hasPrefix("/api/") {
-                if let objection = RequestGuard.objection(toQuestion: question) {
-                    throw APIError(.forbidden, objection)
-                }
-                return try await api(question)
-            }
-            if question.path == "/healthz" { return .text(200, "ok\n") }
-            return try page(question.path)
+            return try await serve(route, question, for: logins.viewer(of: question, needing: route.permission))
         } catch let error as APIError {
             return .failure(error)
         } catch let error as ClientError {
@@ -77,33 +60,48 @@ struct Routes: Sendable {
 
     // MARK: - Questions
 
-    private func api(_ question: HTTPQuestion) async throws -> HTTPAnswer {
-        let parts = question.path.split(separator: "/", omittingEmptySubsequences: false).dropFirst(2).map(String.init)
-        switch parts {
-        case ["dashboard"]: return .json(200, view.dashboard())
-        case ["topology"]: return .json(200, view.current.topology())
-        case ["metrics"]: return .json(200, view.current.metrics())
-        case ["moves"]: return .json(200, view.current.moves())
-        case ["events"]:
+    private func serve(_ route: Route, _ question: HTTPQuestion, for viewer: Viewer) async throws -> HTTPAnswer {
+        let keys: KeyReader = KeyReader(client: viewer.session.keys, view: view)
+        switch route {
+        case .health: return .text(200, "ok\n")
+        case .page: return try page(question.path)
+        case .moveShard: return try await move(question, viewer.session.controller)
+        case .dashboard: return .json(200, view.current(for: viewer.rights).dashboard())
+        case .topology: return .json(200, view.current.topology())
+        case .metrics: return .json(200, view.current(for: viewer.rights).metrics())
+        case .moves: return .json(200, view.current.moves())
+        case .events:
             let limit = try number(question, "limit", 1...1_000, default: 100)
             return .json(200, Answer.Events(events: view.current.events(limit: limit)))
-        case ["history"]:
+        case .history:
             let window = try number(question, "window", 1...3_600, default: 300)
             return .json(200, view.current.history(windowSeconds: window))
-        case ["stream"]:
+        case .stream:
             // Before the first look there is nothing to begin with.
-            let first = view.current.sequence > 0 ? try view.frame() : nil
+            let first = view.current.sequence > 0 ? try view.frame(for: .unrestricted) : nil
             guard let stream = updates.listen(beginningWith: first) else {
                 throw APIError(.unavailable, "\(Broadcast.listenersMax) streams are open already")
             }
-            return .guarded(200, type: "text/event-stream", .pieces(stream))
-        case ["plan"]: return .json(200, try plan(question))
-        case ["keys", "get"]: return .json(200, try await keys.get(question))
-        case ["keys", "scan"]: return .json(200, try await keys.scan(question))
-        case _ where parts.count == 3 && parts[0] == "shards" && parts[2] == "content":
-            return .json(200, try await content(parts[1]))
-        default:
+            return .guarded(
+                200, type: "text/event-stream", .pieces(logins.areUsed ? restrict(stream, to: question) : stream))
+        case .plan: return .json(200, try plan(question))
+        case .getKey: return .json(200, try await keys.get(question))
+        case .scanKeys: return .json(200, try await keys.scan(question))
+        case .shardContent:
+            let shard: Substring = question.path.split(separator: "/", omittingEmptySubsequences: false)[3]
+            return .json(200, try await content(String(shard), viewer.session.status))
+        case .unknownAPI:
             throw APIError(.notFound, "not found: \(question.path); see docs/reference/dashboard-api.md")
+        }
+    }
+
+    /// Checks the viewer's rights for each update, and ends the stream when they are revoked.
+    private func restrict(_ frames: AsyncStream<[UInt8]>, to request: HTTPQuestion) -> AsyncStream<[UInt8]> {
+        AsyncStream {
+            guard let frame = await frames.first(where: { _ in true }),
+                let viewer = try? await logins.viewer(of: request, needing: Route.stream.permission)
+            else { return nil }
+            return viewer.rights.canRead([]) ? frame : try? view.frame(for: viewer.rights)
         }
     }
 
@@ -169,7 +167,7 @@ struct Routes: Sendable {
     }
 
     /// Has every member of the shard's group scan it.
-    private func content(_ text: String) async throws -> Answer.Content {
+    private func content(_ text: String, _ status: StatusClient) async throws -> Answer.Content {
         let (shard, map) = try knownShard(text)
         guard checks.begin(shard) else {
             throw APIError(
@@ -182,7 +180,6 @@ struct Routes: Sendable {
         defer { checks.end(shard) }
         let gid = map[shard].gid
         guard map.groups[gid] != nil else { throw APIError(.notFound, "no group serves shard \(shard)") }
-        let status = observer.status
         let replicas = await withTaskGroup(of: ReplicaContent.self) { tasks in
             for node in view.current.nodes(of: gid) {
                 let address = node.address
@@ -217,7 +214,7 @@ struct Routes: Sendable {
         var groupId: GroupID
     }
 
-    private func move(_ question: HTTPQuestion) async throws -> HTTPAnswer {
+    private func move(_ question: HTTPQuestion, _ controller: ControllerClient) async throws -> HTTPAnswer {
         guard allowActions else {
             throw APIError(
                 .forbidden, "this dashboard is read-only; start it with --allow-actions to change the cluster")
@@ -230,7 +227,7 @@ struct Routes: Sendable {
         guard map.groups[request.groupId] != nil else {
             throw APIError(.notFound, "there is no group \(request.groupId)")
         }
-        let moved = try await observer.controller.move(shard: shard, to: request.groupId)
+        let moved = try await controller.move(shard: shard, to: request.groupId)
         return .json(202, Answer.MoveAccepted(shard: shard, to: request.groupId, in: moved))
     }
 }

@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
@@ -141,6 +142,7 @@ public struct EntryReport: Encodable, Sendable {
         case .clear(let shard, _): (action, self.shard) = ("clear", shard)
         case .passTime: action = "passTime"
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
+        case .storePolicy(let policy): (action, detail) = ("storePolicy", "revision \(policy.revision)")
         case .checkpoint: action = "checkpoint"
         case .abandon(let shard): step("abandon", shard)
         case .reset(let shard): step("reset", shard)
@@ -151,6 +153,7 @@ public struct EntryReport: Encodable, Sendable {
     private mutating func describe(_ command: ControllerCommand) {
         switch command {
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
+        case .changeAuth(let change): (action, detail) = ("changeAuth", change.description)
         case .adoptState(let state): (action, detail) = ("adoptState", "config \(state.map.number)")
         case .initialize(let count, let cluster):
             (action, detail) = ("initialize", "\(count) shards, cluster \(BytesText.hex(cluster))")

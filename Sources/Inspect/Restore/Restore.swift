@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaAuth
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -94,6 +95,8 @@ public enum Restore {
             }
         } else {
             try KeyVersions.advance(in: &header, restoredAs: map)
+            // The groups were saved at other times than the controller.
+            if try ClusterVersion(of: header) >= .v3 { try AuthPolicy(of: backup.controller.header).store(in: &header) }
         }
         record.write(restoring: header, families: families, to: layout, in: &batch)
         try engine.write(batch, durability: .synced)

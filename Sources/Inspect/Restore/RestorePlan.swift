@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaAuth
 internal import FlotillaSharding
 public import Keyspace
 public import RaftLog
@@ -44,6 +45,8 @@ public struct RestorePlan: Sendable {
     /// By gid; the controller's is 0.
     public let records: [GroupID: BootstrapRecord]
     public let map: ShardMap
+    /// The backup has authentication enabled, so its nodes need certificates.
+    private let needsTLS: Bool
 
     /// - Parameter random: draws the incarnations of the nodes.
     public init(
@@ -51,6 +54,7 @@ public struct RestorePlan: Sendable {
     ) throws(EngineError) {
         try Self.check(backup, target)
         self.target = target
+        needsTLS = try AuthPolicy(of: backup.controller.header).isEnabled
         var nodes: [Node] = []
         var records: [GroupID: BootstrapRecord] = [:]
         /// The founders of a group begin where its state is: any later change of members has a higher index.
@@ -146,8 +150,11 @@ public struct RestorePlan: Sendable {
         words += ["--id", "\(node.id)", "--cluster", addresses.joined(separator: ",")]
         if node.gid != 0 { words += ["--controllers", target.controllers.joined(separator: ",")] }
         words += ["--db", Self.quoted("\(directory)/\(node.name)"), "--engine", "\(node.engine)"]
-        // It asks nobody for a password, and starts where others can reach it only if that is meant (decision 0039).
-        if Address(node.address)?.isLoopback != true { words.append("--insecure") }
+        if needsTLS {
+            words += ["--certs-dir", "\"$FLOTILLA_CERTS_DIR\""]
+        } else if Address(node.address)?.isLoopback != true {
+            words.append("--insecure")
+        }
         return "flotilla " + words.joined(separator: " ")
     }
 

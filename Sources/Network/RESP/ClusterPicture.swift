@@ -167,6 +167,8 @@ extension RESPValue {
             other.map { .error("MOVED \(slot) \($0.host):\($0.port)") }
                 ?? .error("CLUSTERDOWN Hash slot not served: \(error.message)")
         case .noLeader, .unavailable: .error("CLUSTERDOWN \(error.message)")
+        case .failedPrecondition where error.denial != nil:
+            .error("\(error.denial == .unauthenticated ? "NOAUTH" : "NOPERM") \(error.message)")
         case .busy: .error("TRYAGAIN \(error.message)")
         case .noSpace: .error("OOM \(error.message)")
         case .outcomeUnknown:

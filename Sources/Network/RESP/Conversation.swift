@@ -1,4 +1,5 @@
 internal import Bytes
+public import FlotillaAuth
 public import FlotillaDataModel
 public import Keyspace
 
@@ -44,6 +45,8 @@ public struct Conversation: Sendable {
         /// The keys as they are now are to be told with `watches`.
         case watch(Transaction)
         case ask(NodeQuestion)
+        /// Verify the credentials (`nil`: malformed), then call `finishLogin`.
+        case logIn(Credentials?)
         /// A transaction without keys, of which only the questions are left to be answered.
         case complete(Reading)
         /// Others' connections end, and perhaps this one behind the answer.
@@ -56,7 +59,7 @@ public struct Conversation: Sendable {
             switch self {
             case .take(let transaction, _, _), .watch(let transaction): transaction.payloadBytes
             case .scatter(let parts, _): parts.reduce(0) { $0 + $1.transaction.payloadBytes }
-            case .say, .silence, .ask, .complete, .kill, .end: 0
+            case .say, .silence, .ask, .logIn, .complete, .kill, .end: 0
             }
         }
     }
@@ -85,20 +88,29 @@ public struct Conversation: Sendable {
         var bytes = 0
         /// A command was refused as it came: nothing will be carried out.
         var isBroken = false
+        /// Checked again at `EXEC`.
+        var permissions: Set<Permission?> = []
     }
 
     /// A class: a command is much to copy.
     private final class Lookup: Sendable {
         let word: [UInt8]
         let command: Command
+        let permission: Permission?
 
-        init(_ word: [UInt8], _ command: Command) { (self.word, self.command) = (word, command) }
+        init(_ word: [UInt8], _ command: Command) {
+            (self.word, self.command, permission) = (word, command, command.permission)
+        }
     }
 
+    package enum AuditEvent: Sendable { case adminCommand, denied, failedLogin }
+
     public let id: Int64
-    /// `nil`: nobody is asked.
-    private let password: [UInt8]?
-    private var isAuthenticated = false
+    package var login: RedisLogin
+    /// Set by a command that belongs in the audit log. The connection clears it.
+    package var auditEvent: AuditEvent?
+    /// The options of a `HELLO` whose password is being verified.
+    private var pendingHello: (version: Int, name: [UInt8]?)?
     /// 2 or 3.
     public private(set) var version = 2
     public private(set) var name: [UInt8] = []
@@ -121,13 +133,11 @@ public struct Conversation: Sendable {
     public init(id: Int64, password: [UInt8]?, isProxied: Bool = false) {
         self.id = id
         self.isProxied = isProxied
-        // An empty one would let in whoever says nothing.
-        invariant(password?.isEmpty != true, "the password is empty")
-        self.password = password
+        login = RedisLogin(sharedPassword: password)
     }
 
     /// Nobody has to say a password any more.
-    public var isKnown: Bool { password == nil || isAuthenticated }
+    public var isKnown: Bool { login.rights != nil }
 
     /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
     public var takesGetsPlainly: Bool { isKnown && transaction == nil && replies == .on && stamp == nil }
@@ -182,10 +192,12 @@ public struct Conversation: Sendable {
             guard known.command.name == "exec" else { return refuse(known.command.wrongCount) }
             return abort(because: "wrong number of arguments for 'exec' command")
         }
-        if !isKnown, !known.command.flags.contains("no_auth") {
-            let sentence = "NOAUTH Authentication required."
+        if let sentence = login.refusal(of: known.command.name, needing: known.permission) {
+            if isKnown { auditEvent = .denied }
             return known.command.name == "exec" ? abort(because: sentence) : refuse(.error(sentence))
         }
+        if known.permission == .admin { auditEvent = .adminCommand }
+        transaction?.permissions.insert(known.permission)
         // Where a command has several values, none is written if one can't be.
         guard words.allSatisfy({ $0.count <= Limits.valueBytesMax }) else {
             return refuse(Command.refusal(.tooLong))
@@ -218,6 +230,7 @@ public struct Conversation: Sendable {
                 return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
             case .take(let steps, let isAllOrNothing, let reading):
                 guard Transaction(steps).isInOneSlot else { return refuse(Self.crossSlot) }
+                if let denial = keyDenial(Transaction(steps)) { return refuse(denial) }
                 return queue(isAllOrNothing ? Self.checkingFirst(steps) : steps, reading)
             case .turn: break
             }
@@ -232,10 +245,16 @@ public struct Conversation: Sendable {
             guard transaction.isInOneSlot else {
                 guard isProxied, known.command.mayScatter else { return .say(Self.crossSlot) }
                 guard stamp == nil else { return .say(.error("ERR the keys of a numbered write must be in one slot")) }
+                if let denial = keyDenial(transaction) { return .say(denial) }
                 return Self.scatter(steps, answer)
             }
             return take(transaction, answer)
         }
+    }
+
+    /// The pipeline checks keys too. This earlier check keeps a command with several slots from taking partial effect.
+    private func keyDenial(_ transaction: Transaction) -> RESPValue? {
+        login.rights?.refusal(of: transaction).map { .refusal($0, slot: 0, other: nil) }
     }
 
     private mutating func take(_ transaction: Transaction, _ reading: Reading) -> Turn {
@@ -288,10 +307,12 @@ public struct Conversation: Sendable {
             // What was to be skipped is: this answer.
             decidesReplies = replies != .skip
             (transaction, guards, name, version, replies, stamp) = (nil, [], [], 2, .on, nil)
-            isAuthenticated = false
+            login.reset()
             return .say(.text("RESET"))
         case .hello(let words): return hello(words)
-        case .authenticate(let user, let given): return .say(authenticate(user, given) ?? .ok)
+        case .authenticate(let user, let given): return authenticate(user, given)
+        case .whoAmI: return .say(.string(login.userName))
+        case .listUsers(let withRules): return .say(login.users(withRules: withRules))
         case .clientID: return .say(.integer(id))
         case .number(let stamp):
             self.stamp = stamp
@@ -309,7 +330,11 @@ public struct Conversation: Sendable {
             // Who wants no answers wants none after the next command either.
             if replies != .skip || self.replies != .off { self.replies = replies }
             return replies == .on ? .say(.ok) : .silence
-        case .kill(let filter): return .kill(filter)
+        case .kill(let filter):
+            if let user = filter.user, !login.hasUser(user) {
+                return .say(.error(CommandError("ERR No such user '\(user)'").text))
+            }
+            return .kill(filter)
         case .multi:
             guard transaction == nil else { return .say(.error("ERR MULTI calls can not be nested")) }
             transaction = QueuedTransaction()
@@ -332,32 +357,26 @@ public struct Conversation: Sendable {
         }
     }
 
-    /// - Returns: what is wrong, if something is.
-    private mutating func authenticate(_ user: [UInt8]?, _ given: [UInt8]) -> RESPValue? {
-        guard let password else {
-            guard user != nil else {
-                return .error(
-                    "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
-                        + "configuration is correct?")
-            }
-            isAuthenticated = user == Array("default".utf8)
-            return isAuthenticated ? nil : Self.wrongPassword
+    private mutating func authenticate(_ user: [UInt8]?, _ password: [UInt8]) -> Turn {
+        if login.usesVerifier {
+            return .logIn(Credentials(user: user ?? Array(RedisLogin.defaultUser.utf8), password: password))
         }
-        guard user == nil || user == Array("default".utf8), Self.areEqual(password, given) else {
-            return Self.wrongPassword
-        }
-        isAuthenticated = true
-        return nil
+        guard let refusal = login.checkSharedPassword(user, password) else { return .say(greet()) }
+        (pendingHello, auditEvent) = (nil, .failedLogin)
+        return .say(refusal)
     }
 
-    private static let wrongPassword = RESPValue.error(
-        "WRONGPASS invalid username-password pair or user is disabled.")
-
-    /// Takes as long for a wrong beginning as for a wrong end.
-    private static func areEqual(_ password: [UInt8], _ given: [UInt8]) -> Bool {
-        var difference = password.count ^ given.count
-        for place in given.indices { difference |= Int(given[place] ^ password[place % max(1, password.count)]) }
-        return difference == 0
+    /// Returns the reply to `AUTH` or `HELLO`. A failed login keeps the previous user.
+    package mutating func finishLogin(_ result: Result<Principal, KvError>) -> RESPValue {
+        switch result {
+        case .success(let principal):
+            login.logIn(as: principal)
+            return greet()
+        case .failure(let error):
+            pendingHello = nil
+            if error == Credentials.rejection { return RedisLogin.wrongPassword }
+            return .error("\(error.denial == nil ? "LOADING" : "WRONGPASS") \(error)")
+        }
     }
 
     private mutating func hello(_ words: [[UInt8]]) -> Turn {
@@ -379,25 +398,30 @@ public struct Conversation: Sendable {
                 default: throw CommandError("ERR Syntax error in HELLO option '\(option)'")
                 }
             }
-            if let given, let refusal = authenticate(given.user, given.password) { return .say(refusal) }
-            guard isKnown else {
+            guard isKnown || given != nil else {
                 throw CommandError(
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
                         + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version "
                         + "at the same time")
             }
-            if let called { name = called }
-            version = Int(wanted)
+            pendingHello = (Int(wanted), called)
+            guard let given else { return .say(greet()) }
+            return authenticate(given.user, given.password)
         } catch {
             return .say(.error(error.text))
         }
-        return .say(
-            .map([
-                .string("server"), .string("redis"), .string("version"), .string(Self.redisVersion), .string("proto"),
-                .integer(version), .string("id"), .integer(id), .string("mode"),
-                .string(isProxied ? "standalone" : "cluster"), .string("role"),
-                .string("master"), .string("modules"), .array([]),
-            ]))
+    }
+
+    /// Completes a pending `HELLO`, or returns the reply to `AUTH`.
+    private mutating func greet() -> RESPValue {
+        guard let hello = pendingHello.take() else { return .ok }
+        (version, name) = (hello.version, hello.name ?? name)
+        return .map([
+            .string("server"), .string("redis"), .string("version"), .string(Self.redisVersion), .string("proto"),
+            .integer(version), .string("id"), .integer(id), .string("mode"),
+            .string(isProxied ? "standalone" : "cluster"), .string("role"),
+            .string("master"), .string("modules"), .array([]),
+        ])
     }
 
     /// The one whose commands and errors these are: clients choose by it what they may say.
@@ -449,6 +473,9 @@ public struct Conversation: Sendable {
         (transaction, self.guards) = (nil, [])
         if open.isBroken {
             return .say(.error("EXECABORT QueuedTransaction discarded because of previous errors."))
+        }
+        for permission in open.permissions {
+            if let refusal = login.refusal(of: "exec", needing: permission) { return abort(because: refusal) }
         }
         let commands = open.commands
         let reading = Reading(asking: open.questions) { outcome in

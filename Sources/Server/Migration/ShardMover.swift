@@ -103,6 +103,11 @@ final class ShardMover: Sendable {
             return try await node.read { try MoveAnswer(decisionOf: shard, in: GroupReader(layout, in: $0)) }
         case .command(let command):
             if case .activate = command { await Failpoint.reach("before-activate") }
+            switch command {
+            // A group that has shards but no policy counts as open during a controller outage.
+            case .adopt, .expect, .reset, .thaw: try await node.storePolicy()
+            default: break
+            }
             if command.mayFollowDataLoss { try await VersionActivator(node: node).requireVersion(of: controllers) }
             return try await propose(command)
         case .leader(let gid, let addresses): return .leader(await node.calls.leader(of: gid, at: addresses))

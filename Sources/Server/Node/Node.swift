@@ -32,6 +32,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let metrics: NodeMetrics
     let probe = PeerProbe()
     let alarms: NodeAlarms
+    let access: AccessControl
     let fence: NodeFence = NodeFence()
     let integrity: ReplicaIntegrity
     private let spaceTask: Task<Void, Never>
@@ -110,6 +111,7 @@ final class Node<Machine: StateMachine>: Sendable {
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
         alarms = NodeAlarms(log: log)
+        access = try AccessControl(options, engine, layout, log: log)
         integrity = try ReplicaIntegrity(engine, layout, alarms: alarms)
         calls = PeerCalls(security: options.outgoing)
         consistencyCalls = ConsistencyCalls(security: options.outgoing)

@@ -18,7 +18,7 @@ final class ControllerLink: Sendable {
         caller = LeaderCaller(connections: ConnectionPool(security: security))
     }
 
-    private var addresses: [String] { places.withLock { $0.addresses } }
+    var addresses: [String] { places.withLock { $0.addresses } }
 
     private func call<Result: Sendable>(
         timeout: Duration = .seconds(5),

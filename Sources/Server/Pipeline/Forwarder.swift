@@ -1,5 +1,6 @@
 internal import Bytes
 internal import Client
+internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import Keyspace
 internal import Synchronization
@@ -46,8 +47,10 @@ final class Forwarder: Sendable {
             return done(
                 .failed(KvError(.failedPrecondition, "this request cannot be forwarded; send it to the leader")))
         }
+        let principal: Principal = request.caller.principal
         client.forward(
-            operation, key: request.batch?.first.key, shard: request.shard ?? 0, isRead: request.isRead,
+            operation, onBehalfOf: principal == .node ? request.onBehalfOf : principal.description,
+            key: request.batch?.first.key, shard: request.shard ?? 0, isRead: request.isRead,
             timeout: request.caller.remainingTime, isCancelled: { request.caller.isGone }
         ) { result in
             // Discarding a read's result is safe, and bounds the memory of a client that does not read.

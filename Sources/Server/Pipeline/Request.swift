@@ -1,3 +1,4 @@
+internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import Keyspace
 
@@ -25,7 +26,7 @@ final class Request: @unchecked Sendable {
     let sink: any ResponseSink
     /// It needs no log entry.
     let isRead: Bool
-    @exclusivity(unchecked) private(set) var operation: Operation
+    @exclusivity(unchecked) var operation: Operation
     /// Without a session, a retry executes again.
     @exclusivity(unchecked) var session: SessionStamp?
     @exclusivity(unchecked) var routing: Routing
@@ -35,6 +36,10 @@ final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var start: UInt64 = 0
     /// Serve it even if the caller has too many unread responses.
     @exclusivity(unchecked) var ignoresBackpressure: Bool = false
+    /// The original caller of a request that another node forwarded.
+    @exclusivity(unchecked) var onBehalfOf: String?
+    /// Restores the tokens in a list of sessions.
+    @exclusivity(unchecked) var sessionMask: SessionMask?
 
     init(_ operation: Operation, session: SessionStamp? = nil, forwards: Bool, id: UInt64, sink: any ResponseSink) {
         self.operation = operation

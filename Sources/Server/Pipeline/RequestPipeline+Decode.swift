@@ -37,7 +37,9 @@ extension RequestPipeline: KvHandler {
         }
         // A client that names its shard map routes by itself and needs redirects. That includes `Forwarder`.
         let forwards: Bool = request.forward || forwardsByDefault && request.config == 0
-        return Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
+        let decoded: Request = Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
+        decoded.onBehalfOf = request.onBehalfOf
+        return decoded
     }
 
     private func batch(of transaction: KvTransaction, budget: inout Int) throws(KvError) -> CommandBatch {

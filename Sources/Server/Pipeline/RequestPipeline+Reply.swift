@@ -7,7 +7,7 @@ extension RequestPipeline {
     func reply(to request: Request, _ result: KvResponse.Result) {
         // Count first, so that a client finds its request in the metrics. The owner counts a forwarded request.
         if request.routing != .remote, let group { count(request, result, in: group) }
-        request.sink.send(KvResponse(id: request.id, result))
+        request.sink.send(KvResponse(id: request.id, request.sessionMask.map { unmask(result, $0) } ?? result))
     }
 
     private func count(_ request: Request, _ result: KvResponse.Result, in group: LocalGroup) {

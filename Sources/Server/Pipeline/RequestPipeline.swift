@@ -23,13 +23,16 @@ final class RequestPipeline: Sendable {
     /// `nil` on a controller node, which only forwards.
     let group: LocalGroup?
     let forwarder: Forwarder
+    let access: AccessControl
     /// `--forward`.
     let forwardsByDefault: Bool
     let clusterID: @Sendable () -> [UInt8]
 
-    init(group: LocalGroup?, options: ServeOptions, clusterID: @escaping @Sendable () -> [UInt8]) {
+    init(group: LocalGroup?, options: ServeOptions, access: AccessControl, clusterID: @escaping @Sendable () -> [UInt8])
+    {
         self.clusterID = clusterID
         self.group = group
+        self.access = access
         forwarder = Forwarder(options)
         forwardsByDefault = options.forwardsRequests
     }

@@ -1,4 +1,5 @@
 public import Bytes
+public import FlotillaAuth
 public import Keyspace
 public import RaftLog
 
@@ -30,6 +31,8 @@ public enum ControllerCommand: Sendable, Equatable {
     case activateVersion(VersionActivation)
     /// Replaces the state of every replica. Valid only directly after the entry at which the state was read.
     case adoptState(ControllerReplicaState)
+    /// Since cluster version 3.
+    case changeAuth(AuthChange)
 
     /// What a group says of a move.
     public enum MoveEvent: UInt8, Sendable {
@@ -102,6 +105,9 @@ public enum ControllerCommand: Sendable, Equatable {
         case .adoptState(let state):
             writer.byte(18)
             writer.blob(state.encoded)
+        case .changeAuth(let change):
+            writer.byte(19)
+            change.encode(to: &writer)
         case .pin(let shard, let gid):
             writer.byte(14)
             writer.varint(shard.index)
@@ -178,6 +184,7 @@ public enum ControllerCommand: Sendable, Equatable {
             command = .weigh(weights)
         case 17: command = .activateVersion(try VersionActivation(from: &reader))
         case 18: command = .adoptState(try ControllerReplicaState(encoded: try reader.blob()))
+        case 19: command = .changeAuth(try AuthChange(from: &reader))
         default: throw CodingError("controller command")
         }
         try reader.finish()

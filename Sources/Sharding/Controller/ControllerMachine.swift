@@ -95,7 +95,12 @@ public struct ControllerMachine: StateMachine {
         case .failure(let refusal): reply = .refused(refusal)
         case .success(nil):
             reply = .refused(ControllerRefusal(.busy, "the controller is not initialised yet; try again"))
-        case .success(let next?): reply = .map(try record(next, in: &context))
+        case .success(let next?):
+            if case .changeAuth(let change) = decoded.command, let refusal = try Self.apply(change, in: &context) {
+                reply = .refused(refusal)
+            } else {
+                reply = .map(try record(next, in: &context))
+            }
         }
         // "Busy" asks for the same request again; it isn't the answer to it.
         if case .refused(let refusal) = reply, refusal.kind == .busy { return reply }
@@ -119,6 +124,9 @@ public struct ControllerMachine: StateMachine {
             }
             try state.store(in: &context)
             try load(in: &context)
+        case .changeAuth:
+            guard try ClusterVersion(in: context) < .v3 else { return nil }
+            return .refused(ControllerRefusal(.precondition, "users and roles need cluster version 3"))
         default: return nil
         }
         return map.map(Reply.map) ?? .refused(ControllerRefusal(.busy, "the controller has no shard map yet"))
@@ -218,7 +226,7 @@ public struct ControllerMachine: StateMachine {
         guard var next = held else { return nil }
         let isHeld = next.hold != nil
         switch command {
-        case .initialize, .passTime, .activateVersion, .adoptState: break
+        case .initialize, .passTime, .activateVersion, .adoptState, .changeAuth: break
         case .join(let groups): try next.map.join(groups, isHeld: isHeld)
         case .leave(let gids): try next.map.leave(gids, isHeld: isHeld, waiting: next.hold?.waiting ?? [:])
         case .move(let shard, let gid) where plant == .ignoresHolds: try next.map.move(shard, to: gid)

@@ -1,5 +1,6 @@
 public import Bytes
 public import Engines
+internal import FlotillaAuth
 public import Keyspace
 public import RaftLog
 
@@ -20,6 +21,8 @@ public struct ControllerReplicaState: Sendable, Equatable {
     public var map: ShardMap
     public var hold: MoveHold?
     var responses: [Response] = []
+    /// The row with the users and roles. It is not decoded, so that a damaged one can be compared and replaced.
+    var authRow: [UInt8]?
 
     /// Returns `nil` if the replica has no shard map yet.
     public init?(_ layout: GroupLayout, in view: any ReadView) throws(EngineError) {
@@ -27,6 +30,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
         self.map = map
         applied = try layout.applied(in: view).position.index
         hold = try ControllerMachine.hold(layout: layout, in: view)
+        authRow = try AuthPolicy.row(of: layout, in: view)
         let prefix: [UInt8] = [GroupLayout.statePrefix] + ControllerMachine.requestOrderPrefix
         var found: [Response] = []
         try view.scan(layout.meta, lower: prefix, upper: successor(ofPrefix: prefix)) { key, value in
@@ -60,6 +64,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
             for response in responses {
                 for field in [response.orderKey, response.requestID, response.row] { writer.blob(field) }
             }
+            if let authRow { writer.blob(authRow) }
         }
     }
 
@@ -73,6 +78,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
             responses.append(
                 Response(orderKey: try reader.blob(), requestID: try reader.blob(), row: try reader.blob()))
         }
+        if !reader.isAtEnd { authRow = try reader.blob() }
         try reader.finish()
     }
 
@@ -94,6 +100,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
         context.setStateRow(Rows.changedPrefix + number, bigEndianBytes(context.logTime))
         context.setStateRow(Rows.currentKey, map.encoded)
         context.setStateRow(Rows.holdKey, hold?.encoded)
+        AuthPolicy.store(row: authRow, in: &context)
         context.requireSync()
     }
 }

@@ -1,5 +1,6 @@
 public import Bytes
 public import Engines
+public import FlotillaAuth
 public import FlotillaDataModel
 public import Keyspace
 public import RaftLog
@@ -121,6 +122,8 @@ public enum GroupCommand: Sendable, Equatable {
     /// The shard was lost and starts empty here under this epoch: discard an older copy.
     case reset(ShardEpoch)
     case activateVersion(VersionActivation)
+    /// Replaces the group's copy of the users and roles. Since cluster version 3.
+    case storePolicy(AuthPolicy)
 
     public static func write(key: [UInt8], _ operation: KeyOperation, _ session: SessionStamp?) -> GroupCommand {
         .execute(CommandBatch(Transaction(key: key, operation)), session)
@@ -190,6 +193,9 @@ public enum GroupCommand: Sendable, Equatable {
             writer.varint(shard.index)
             writer.blob(key)
         case .passTime: writer.byte(9)
+        case .storePolicy(let policy):
+            writer.byte(40)
+            writer.blob(policy.encoded)
         case .activateVersion(let activation):
             writer.byte(21)
             activation.encode(to: &writer)
@@ -252,6 +258,7 @@ public enum GroupCommand: Sendable, Equatable {
             self = .activate(shard, activation)
         case 8: self = .reject(try epoch(&reader))
         case 9: self = .passTime
+        case 40: self = .storePolicy(try AuthPolicy(encoded: try reader.blob()))
         case 21: self = .activateVersion(try VersionActivation(from: &reader))
         case 12: self = .prepare(try epoch(&reader), to: GroupID(try reader.varint()))
         case 11: self = .closeSession(ShardID(clamping: try reader.varint()), token: try reader.blob())

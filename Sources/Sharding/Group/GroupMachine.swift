@@ -1,5 +1,6 @@
 internal import Bytes
 public import Engines
+internal import FlotillaAuth
 internal import FlotillaDataModel
 public import Keyspace
 public import RaftLog
@@ -194,6 +195,10 @@ public struct GroupMachine: StateMachine {
         case .abandon(let shard): return abandon(shard, in: &context)
         case .thaw(let shard):
             return try takeOver(shard.shard, at: entry.index, in: &context) { $0.thaw(shard, in: &$1) }
+        case .storePolicy(let policy):
+            guard version >= .v3 else { return .outOfStep("users and roles need cluster version 3") }
+            AuthPolicy.store(row: policy.row, in: &context)
+            return .stepped
         case .activateVersion(let activation):
             guard try activation.apply(in: &context) else { return .outOfStep("a member is not prepared") }
             try upgradeRecords(in: context)

@@ -23,6 +23,12 @@ enum CertificateWriter {
         try install(staged, as: path)
     }
 
+    static func save(secret: String, as path: String) throws {
+        let staged: String = try stage(secret, for: path, mode: 0o600)
+        defer { unlink(staged) }
+        try install(staged, as: path)
+    }
+
     private static func stage(_ text: String, for path: String, mode: mode_t) throws -> String {
         try makeDirectories(parent(of: path))
         let staged: String = "\(path).\(UInt32.random(in: .min ... .max)).tmp"

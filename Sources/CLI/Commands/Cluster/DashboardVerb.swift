@@ -12,8 +12,8 @@ struct DashboardVerb: AsyncParsableCommand {
         commandName: "dashboard",
         abstract: "Serve the web dashboard.",
         discussion: """
-            Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Anyone who \
-            can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
+            Shows nodes, shards, migrations and latencies. Read-only unless --allow-actions is set. Without \
+            TLS anyone who can reach it can read all keys, so a non-loopback --listen requires --insecure. See \
             docs/operations/dashboard.md.
 
             Example:
@@ -50,7 +50,11 @@ struct DashboardVerb: AsyncParsableCommand {
 
     func run() async throws {
         let address = Address(host: listen, port: port)
-        try doors.allow([Door(address, to: actions.allowActions ? "read every key and move shards" : "read every key")])
+        try doors.allow([
+            Door(
+                address, to: actions.allowActions ? "read every key and move shards" : "read every key",
+                asksForPassword: tls.files != nil)
+        ])
         let signals = StopSignals()
         var options = DashboardOptions(
             listen: address,
@@ -59,6 +63,7 @@ struct DashboardVerb: AsyncParsableCommand {
             allowActions: actions.allowActions, hosts: actions.allowHost)
         let level: Logger.Level = Logger.Level(rawValue: logLevel) ?? .info
         options.tls = try tls.load(log: SecurityLog(level: level))
+        options.allowsAnonymous = options.tls == nil || doors.insecure || address.isLoopback
         let server = try await startDashboard(options, logLevel: level)
         try StandardOutput.writeLine("dashboard: \(options.tls == nil ? "http" : "https")://\(server.endpoint)")
         await signals.wait()

@@ -1,14 +1,15 @@
+import Bytes
 import Client
 import FlotillaTLS
 import FoundationEssentials
 import Logging
 
-/// The certificates of `flotilla local --secure`.
+/// The certificates and the admin user of `flotilla local --secure`.
 struct LocalSecurity: Sendable {
     static let admin: String = CertificateDirectory.defaultUser
 
     let directory: CertificateDirectory
-    /// Identifies as the admin.
+    /// Identifies as a node, which works whatever happens to the users.
     let client: ClientSecurity
 
     static func directory(in dataDirectory: String) -> CertificateDirectory {
@@ -33,7 +34,22 @@ struct LocalSecurity: Sendable {
         try renew(directory.node) { try $0.issueNode(hosts: ["localhost", "127.0.0.1"], days: CertCommand.leafDays) }
         try renew(directory.client(Self.admin)) { try $0.issueClient(user: Self.admin, days: CertCommand.leafDays) }
         self.directory = directory
-        client = try ClientSecurity(certsDirectory: directory.path, user: Self.admin)
+        client = try ClientSecurity(
+            caFile: directory.ca.certificate, certificateFile: directory.node.certificate, keyFile: directory.node.key)
+    }
+
+    var passwordFile: String { "\(directory.path)/\(Self.admin).password" }
+
+    /// Creates the admin on the first start.
+    func enableAuthentication(at controllers: [String]) async throws {
+        let controller: ControllerClient = ControllerClient(
+            endpoints: controllers, deadline: .seconds(30), security: client)
+        if try await controller.usersAndRoles().users.isEmpty {
+            let password: String = (0..<16).map { _ in UInt8.random(in: .min ... .max) }.hexadecimal
+            try CertificateWriter.save(secret: password + "\n", as: passwordFile)
+            try await controller.change(.addUser(Self.admin, password: Array(password.utf8), roles: ["admin"]))
+        }
+        try await controller.change(.enable(force: true))
     }
 
     func dashboardTLS() throws -> ServerTLS {

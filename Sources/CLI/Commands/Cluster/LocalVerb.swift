@@ -48,7 +48,8 @@ struct LocalVerb: AsyncParsableCommand {
     @Flag(help: "With --resp: forward commands to the owning group, for clients without cluster support.")
     var respProxy = false
     @Flag(help: "With --resp: allow FLUSHALL and FLUSHDB.") var respFlush = false
-    @Flag(help: "Use TLS on every port, with certificates in certs/ under --data-dir.") var secure: Bool = false
+    @Flag(help: "Use TLS and authentication on every port, with certificates in certs/ under --data-dir.") var secure:
+        Bool = false
     @OptionGroup var actions: DashboardActions
 
     func validate() throws {
@@ -155,12 +156,16 @@ struct LocalVerb: AsyncParsableCommand {
         note("starting \(children.count) nodes; data and logs in \(dataDir)")
         try await join(controllerAddresses, security?.client ?? .plaintext, children, signals)
         if !signals.isRaised {
+            try await security?.enableAuthentication(at: controllerAddresses)
             var lines = [
                 "ready: groups \(groups), nodes of each \(replicas), controllers \(controllers), engine \(engine.rawValue)",
                 "use it: export FLOTILLA_ENDPOINTS=\(controllerAddresses.joined(separator: ","))"
                     + (security?.exports ?? ""),
                 "        flotilla kv put hello world; flotilla kv get hello; flotilla group status",
             ]
+            if let security {
+                lines.append("login: user \(LocalSecurity.admin), initial password in \(security.passwordFile)")
+            }
             if resp {
                 lines.append(
                     "redis: redis-cli \(respProxy ? "" : "-c ")-p \(respPort(1, 0))" + (security?.redisFlags ?? ""))

@@ -2,6 +2,7 @@
 public struct ErrorReport: Encodable, Sendable, Equatable {
     public enum Code: String, Encodable, Sendable, CaseIterable {
         case badRequest = "bad-request"
+        case unauthenticated
         case forbidden
         case notFound = "not-found"
         case methodNotAllowed = "method-not-allowed"
@@ -17,6 +18,7 @@ public struct ErrorReport: Encodable, Sendable, Equatable {
         public var status: Int {
             switch self {
             case .badRequest: 400
+            case .unauthenticated: 401
             case .forbidden: 403
             case .notFound: 404
             case .methodNotAllowed: 405

@@ -219,6 +219,7 @@ public enum SlowLogQuestion: Sendable, Equatable {
 public struct ClientFilter: Sendable, Equatable {
     public var id: Int64?
     public var address: String?
+    public var user: String?
     /// Of the node, as the client reached it.
     public var localAddress: String?
     /// There are no clients of the kind that is meant.
@@ -233,6 +234,8 @@ enum ConnectionTurn: Sendable, Equatable {
     case hello([[UInt8]])
     case authenticate(user: [UInt8]?, password: [UInt8])
     case quit, reset
+    case whoAmI
+    case listUsers(withRules: Bool)
     case multi, exec, discard, unwatch
     case watch([[UInt8]])
     case clientID, name

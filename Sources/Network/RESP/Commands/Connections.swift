@@ -19,6 +19,18 @@ extension Command {
             guard !words.isAtEnd else { return .turn(.authenticate(user: nil, password: first)) }
             return .turn(.authenticate(user: first, password: try words.next()))
         },
+        connection("acl", -2, flags, group: "server", "Inspects users. Change them with `flotilla user`.") {
+            _ throws(CommandError) in throw .syntax
+        }.with([
+            connection("acl|whoami", 2, flags, group: "server", "Returns the connection's user.") { _ in .turn(.whoAmI)
+            },
+            connection("acl|users", 2, flags, group: "server", "Lists the user names.") { _ in
+                .turn(.listUsers(withRules: false))
+            },
+            connection("acl|list", 2, flags, group: "server", "Lists the users and their permissions.") { _ in
+                .turn(.listUsers(withRules: true))
+            },
+        ]),
         connection("quit", -1, open, "Closes the connection.") { _ in .turn(.quit) },
         connection("reset", 1, open, "Resets the connection state.") { _ in .turn(.reset) },
         connection("select", 2, flags, "There is one database, 0.") { words throws(CommandError) in
@@ -145,9 +157,7 @@ extension Command {
             case "ADDR": filter.address = try words.text()
             case "LADDR": filter.localAddress = try words.text()
             case "TYPE": if try !isNormal(&words) { filter.isEmpty = true }
-            case "USER":
-                let user = try words.text()
-                guard user == "default" else { throw CommandError("ERR No such user '\(user)'") }
+            case "USER": filter.user = try words.text()
             case "SKIPME":
                 switch try words.word() {
                 case "YES": filter.skipsItself = true

@@ -130,6 +130,7 @@ extension KvRequest {
         var (id, config, cluster) = (UInt64(0), UInt64(0), UInt64(0))
         var stamp = SessionStamp(token: [], end: 0, sequence: 0, lowestUnanswered: 0)
         var found: (number: UInt64, fields: PlainFields)?
+        var user: String?
         var reader = ProtobufReader(bytes)
         do throws(CodingError) {
             while let field = try reader.next() {
@@ -141,6 +142,9 @@ extension KvRequest {
                 case (5, .varint): stamp.lowestUnanswered = try reader.varint()
                 case (6, .varint): config = try reader.varint()
                 case (7, .fixed64): cluster = try reader.fixed64()
+                case (30, .bytes):
+                    user = String(validating: try reader.blob(), as: UTF8.self)
+                    guard user?.isEmpty == false else { return nil }
                 case (10...14, .bytes):
                     guard found == nil, let fields = PlainFields(try reader.blob()) else { return nil }
                     found = (field.number, fields)
@@ -157,6 +161,7 @@ extension KvRequest {
         case 10:
             guard fields.second == nil, fields.third == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, .get(key: key))
+            onBehalfOf = user
             return
         case 11: write = .put(value: fields.second ?? [])
         case 12: write = .append(value: fields.second ?? [])
@@ -166,6 +171,7 @@ extension KvRequest {
         guard found.number == 14 || fields.third == nil, found.number != 13 || fields.second == nil else { return nil }
         let operation = Operation.write(key: key, write, stamp.token.isEmpty ? nil : stamp)
         self.init(id: id, config: config, cluster: cluster, operation)
+        onBehalfOf = user
     }
 
     fileprivate func write(to message: inout ByteWriter) {
@@ -182,6 +188,7 @@ extension KvRequest {
         message.field(6, config)
         message.field(7, fixed: cluster)
         message.field(8, forward)
+        if let onBehalfOf { message.field(30, onBehalfOf) }
         switch operation {
         case .get(let key): message.field(10, expecting: key.count + 2) { $0.field(1, key) }
         case .write(let key, let write, _): write.write(key, to: &message, expecting: payloadBytes)

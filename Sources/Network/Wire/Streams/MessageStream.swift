@@ -47,7 +47,7 @@ final class MessageStream: @unchecked Sendable {
 
     /// Own headers, until they are sent: with the first message, or at once.
     private var head: HPACKHeaders?
-    private let greets: Bool
+    var greets: Bool
     private var hasEnded = false
     /// A client has sent all its requests, and goes on hearing.
     private var isHalfClosed = false

@@ -6,9 +6,9 @@ package import NIOHTTP2
 
 /// Who speaks over a stream, and on which terms.
 package struct StreamCall {
-    let speaker: any StreamSpeaker
+    package let speaker: any StreamSpeaker
     let budget: (any StreamBudget)?
-    let greets: Bool
+    package let greets: Bool
 
     /// - Parameter greets: headers are sent at once, and not with the first message.
     package init(_ speaker: any StreamSpeaker, budget: (any StreamBudget)? = nil, greets: Bool) {

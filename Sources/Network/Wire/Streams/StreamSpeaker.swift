@@ -58,6 +58,9 @@ public final class StreamBell: Sendable {
     /// Has the stream's event loop do something once it has read what has come, over all its connections.
     package func afterReading(_ job: @escaping @Sendable () -> Void) { eventLoop.execute(job) }
 
+    /// Sends the response headers after the next `ring`, without waiting for a message. Call it on the event loop.
+    package func sendHeaders() { stream.greets = true }
+
     /// Before a look: what comes during it is looked at again.
     func reset() { isRung.store(false, ordering: .sequentiallyConsistent) }
 }

@@ -43,6 +43,7 @@ extension KvRequest {
         }
         self.init(id: wire.id, config: wire.config, cluster: wire.cluster, operation)
         forward = wire.forward
+        onBehalfOf = wire.onBehalfOf.isEmpty ? nil : wire.onBehalfOf
     }
 
     public var wire: Flotilla_V1_Request {
@@ -51,6 +52,7 @@ extension KvRequest {
         wire.config = config
         wire.cluster = cluster
         wire.forward = forward
+        wire.onBehalfOf = onBehalfOf ?? ""
         switch operation {
         case .get(let key): wire.get.key = Data(key)
         case .closeSession(let shard, let token):

@@ -70,6 +70,8 @@ extension KvError {
             case .invalidArgument: .invalidArgument
             case .notLeader, .noLeader, .unavailable, .wrongGroup: .unavailable
             case .busy, .noSpace: .resourceExhausted
+            case .failedPrecondition where denial == .unauthenticated: .unauthenticated
+            case .failedPrecondition where denial == .permissionDenied: .permissionDenied
             case .sessionExpired, .failedPrecondition: .failedPrecondition
             case .outcomeUnknown: .aborted
             case .answerForgotten: .alreadyExists

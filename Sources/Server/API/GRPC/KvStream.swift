@@ -113,6 +113,10 @@ final class KvStream: StreamSpeaker, ResponseSink {
             guard !state.isAbandoned else { return nil }
             state.bytes += response.payloadBytes
             state.answers.append(response)
+            // The credentials belong to the stream, so the client needs a new one to log in again.
+            if case .failed(let error) = response.result, !state.isFinal, error.denial == .unauthenticated {
+                (state.isFinal, state.failure) = (true, RPCError(error))
+            }
             tell(&state)
             return state.bell
         }

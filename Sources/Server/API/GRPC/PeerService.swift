@@ -1,6 +1,7 @@
 internal import Bytes
 internal import Engines
 internal import FlotillaAdmission
+internal import FlotillaAuth
 internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
@@ -93,6 +94,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     func openExport(
         request: Flotilla_V1_OpenExportRequest, context: ServerContext
     ) async throws -> Flotilla_V1_Export {
+        let permission: Permission = if case .copy? = request.what { .admin } else { .node }
+        try node.access.authorizer.require(permission, of: RoutedCall.principal)
         let question: ExportQuestion
         switch request.what {
         case .snapshotFor(let bytes):
@@ -138,7 +141,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         let part = ExportDesk.Part(
             id: request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
             length: request.length)
+        let principal: Principal = RoutedCall.principal
         try await node.exports.read(part) { data in
+            try node.access.authorizer.require(.admin, of: principal)
             var piece = Flotilla_V1_ExportPiece()
             piece.data = data
             try await response.write(piece)

@@ -1,6 +1,8 @@
 internal import Bytes
 internal import FlotillaAdmission
+internal import FlotillaAuth
 internal import GRPCCore
+internal import Keyspace
 internal import Synchronization
 internal import Wire
 
@@ -33,6 +35,9 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
         var cancellation: ServerContext.RPCCancellationHandle?
     }
 
+    /// The caller of the RPC that the current task serves.
+    @TaskLocal static var principal: Principal = .anonymous
+
     private static let taskBytes = 8 << 10
     private static let gone = RPCError(code: .unavailable, message: "the stream has ended")
 
@@ -40,11 +45,16 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
     private let metadata: Metadata
     private let router: RouterTransport
     private let account: StreamAccount
+    private let authorized: AuthorizedCall
     /// Its task may outlast its stream, which a client can end at once.
     private let share: MemoryLease
     private let state = Mutex(State())
 
-    init(_ method: MethodDescriptor, _ metadata: Metadata, _ router: RouterTransport, _ account: StreamAccount) {
+    init(
+        _ method: MethodDescriptor, _ metadata: Metadata, _ router: RouterTransport, _ account: StreamAccount,
+        _ authorized: AuthorizedCall
+    ) {
+        self.authorized = authorized
         self.method = method
         self.metadata = metadata
         self.router = router
@@ -96,14 +106,19 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
                 return (state.request.take(), state.bell == nil)
             }
             guard !isGone else { return }
+            do throws(KvError) { try authorized.recheck() } catch { return conclude(.failed(RPCError(error))) }
             let parts = AsyncThrowingStream<RPCRequestPart<[UInt8]>, any Error> { parts in
                 parts.yield(.metadata(metadata))
                 if let request { parts.yield(.message(request)) }
                 parts.finish()
             }
-            await handler(
-                RPCStream(descriptor: method, inbound: .init(wrapping: parts), outbound: .init(wrapping: self)),
-                ServerContext(descriptor: method, remotePeer: "", localPeer: "", cancellation: cancellation))
+            await Self.$principal.withValue(authorized.principal) {
+                await handler(
+                    RPCStream(descriptor: method, inbound: .init(wrapping: parts), outbound: .init(wrapping: self)),
+                    ServerContext(descriptor: method, remotePeer: "", localPeer: "", cancellation: cancellation))
+            }
+            finish()
+            authorized.audit(request, state.withLock { $0.status })
         }
         finish()
     }

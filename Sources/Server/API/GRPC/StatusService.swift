@@ -1,3 +1,4 @@
+internal import FlotillaAuth
 internal import GRPCCore
 internal import Keyspace
 internal import RaftLog
@@ -10,7 +11,11 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
     let complete: @Sendable (_ status: inout NodeStatus, _ isExact: Bool, _ exactShards: Set<ShardID>) throws -> Void
 
     func node(request: Flotilla_V1_NodeStatusRequest, context: ServerContext) async throws -> Flotilla_V1_NodeStatus {
-        try await status(isExact: request.exact, exactShards: Set(request.exactShards.map { ShardID($0) })).wire
+        var report: NodeStatus = try await status(
+            isExact: request.exact, exactShards: Set(request.exactShards.map { ShardID($0) }))
+        let rights: Rights = try node.access.authorizer.rights(of: RoutedCall.principal)
+        report.hotKeys.removeAll { !rights.canRead($0.key) }
+        return report.wire
     }
 
     func status(isExact: Bool = false, exactShards: Set<ShardID> = []) async throws -> NodeStatus {

@@ -21,7 +21,7 @@ extension StatusService {
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax,
             memory: memory.peers
         ) {
-            await http.answer($0)
+            await http.answer($0, access: node.access)
         }
         node.servesHTTP(at: listener.endpoint)
         let scheme: String = options.tls == nil ? "http" : "https"

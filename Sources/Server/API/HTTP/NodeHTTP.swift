@@ -1,3 +1,4 @@
+package import FlotillaAuth
 package import FlotillaHTTPService
 package import FlotillaTLS
 internal import FlotillaTelemetry
@@ -29,11 +30,17 @@ package struct NodeHTTP: Sendable {
         self.certificates = certificates
     }
 
-    package func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
-        let paths = ["/metrics", "/healthz", "/readyz"]
-        guard paths.contains(question.path) else {
+    /// A path without a permission is not served.
+    package static let routes: KeyValuePairs<String, Permission> = [
+        "/metrics": .monitor, "/healthz": .anyone, "/readyz": .anyone,
+    ]
+
+    package func answer(_ question: HTTPQuestion, access: AccessControl) async -> HTTPAnswer {
+        guard let route = Self.routes.first(where: { $0.key == question.path }) else {
+            let paths: [String] = Self.routes.map(\.key)
             return .text(404, "not found; available paths: \(paths.joined(separator: ", "))\n")
         }
+        if let refusal = await access.refusal(of: question, needing: route.value) { return refusal }
         guard question.method == "GET" else {
             return HTTPAnswer(
                 405, type: "text/plain; charset=utf-8", headers: [("Allow", "GET, HEAD")],

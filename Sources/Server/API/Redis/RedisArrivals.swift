@@ -1,3 +1,4 @@
+internal import FlotillaAuth
 internal import FlotillaRESP
 internal import Keyspace
 internal import Synchronization
@@ -9,6 +10,7 @@ final class RedisArrivals: ResponseSink {
         case result(index: Int, Result<KvOutcome, KvError>, bytes: Int)
         /// The reply to a command. With `isLast`, the connection closes after it.
         case reply(number: Int, RESPValue, bytes: Int, isLast: Bool)
+        case login(number: Int, Result<Principal, KvError>)
     }
 
     private let arrivals: Mutex<[Arrival]> = Mutex([])

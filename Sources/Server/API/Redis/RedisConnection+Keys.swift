@@ -37,6 +37,7 @@ extension RedisConnection {
                 // The charge ends when the oldest pending reply is written, together with the rest of its round.
                 owed.first?.bytes += bytes
                 for completion in queue.finish(index, result) { complete(completion) }
+            case .login(let number, let result): finishLogin(result, number: number)
             case .reply(let number, let reply, let bytes, let isLast):
                 owed[number - first].bytes += bytes
                 if isLast { isEnding = true }
@@ -68,7 +69,7 @@ extension RedisConnection {
         }
     }
 
-    private func finish(_ pending: OwedAnswer, with reply: RESPValue) {
+    func finish(_ pending: OwedAnswer, with reply: RESPValue) {
         if reply.isRedirection { desk.meters.redirects.add() }
         running -= 1
         pending.answer = reply

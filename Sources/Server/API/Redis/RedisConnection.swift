@@ -1,5 +1,6 @@
 internal import DequeModule
 internal import FlotillaAdmission
+internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import FlotillaRESP
 internal import FlotillaTelemetry
@@ -88,6 +89,10 @@ final class RedisConnection: ChannelInboundHandler {
     private var writtenBytes = 0
     private var stallTimer: Scheduled<Void>?
     private(set) var caller: Caller = Caller(origin: .unknown)
+    /// `nil` until the first bytes arrive.
+    var identity: ConnectionIdentity?
+    private(set) var address: String = ""
+    var loginDeadline: Scheduled<Void>?
     var backlog: PipelineBacklog = PipelineBacklog()
     var chunksLeft: Int = 0
     /// The reply bytes that the client had accepted when the last completed probe began.
@@ -116,7 +121,9 @@ final class RedisConnection: ChannelInboundHandler {
         desk.meters.clients.open(id, name(remote), at: name(local)) { channel.close(promise: nil) }
         let own = NIOLoopBound(self, eventLoop: context.eventLoop)
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
-        caller = Caller(origin: SessionOrigin(host: remote?.ipAddress ?? ""))
+        address = remote?.ipAddress ?? ""
+        caller = Caller(origin: SessionOrigin(host: address))
+        startLoginDeadline(channel)
         arrivals = RedisArrivals(caller, load) { [eventLoop = context.eventLoop] in
             eventLoop.execute { own.value.receiveArrivals(bound.value) }
         }
@@ -136,6 +143,7 @@ final class RedisConnection: ChannelInboundHandler {
         backlog = PipelineBacklog()
         hold(0)
         stallTimer?.cancel()
+        loginDeadline.take()?.cancel()
         context.fireChannelInactive()
     }
 
@@ -145,6 +153,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isEnding else { return }
+        if case .none = identity { identify(context.channel) }
         let arrived = unwrapInboundIn(data)
         progress.receivedBytes += arrived.readableBytes
         arrived.withUnsafeReadableBytes { buffer($0, context) }
@@ -228,6 +237,7 @@ final class RedisConnection: ChannelInboundHandler {
     /// Takes commands as they have come. True: there may be more, and there was no room for their answers.
     private func take(_ context: ChannelHandlerContext) -> Bool {
         heardAt = HostClock.nanoseconds()
+        conversation.login.update(desk.access.authorizer)
         var hasHeard = false
         defer { if hasHeard { desk.meters.clients.heard(conversation) } }
         while !isEnding, isOpen {
@@ -260,6 +270,7 @@ final class RedisConnection: ChannelInboundHandler {
             }
             self.words = words
             desk.meters.commands.add()
+            defer { if let event = conversation.auditEvent.take() { audit(event) } }
             return conversation.hear(words)
         } catch {
             add(.error("ERR Protocol error: \(error.message)"))
@@ -295,7 +306,18 @@ final class RedisConnection: ChannelInboundHandler {
         _ turn: Conversation.Turn, _ isMuted: Bool
     ) -> Bool {
         switch turn {
-        case .say(let answer): add(answer, isMuted: isMuted)
+        case .say(let answer):
+            if conversation.login.principal != caller.principal {
+                // Earlier commands run as the previous user.
+                guard running == 0 else { return false }
+                caller.principal = conversation.login.principal
+            }
+            add(answer, isMuted: isMuted)
+        case .logIn(let credentials):
+            guard running == 0 else { return false }
+            // Keeps the password out of the slow log.
+            words = Array(words.prefix(1))
+            logIn(credentials, number: begin(Owed(isMuted: isMuted)))
         case .silence: break
         case .end(let answer):
             if let answer { add(answer, isMuted: isMuted) }

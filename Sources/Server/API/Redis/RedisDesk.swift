@@ -1,6 +1,7 @@
 internal import Bytes
 internal import Engines
 internal import FlotillaAdmission
+internal import FlotillaAuth
 internal import FlotillaRESP
 internal import FlotillaSharding
 internal import FlotillaTelemetry
@@ -21,6 +22,9 @@ final class RedisDesk: Sendable {
     let meters: RedisMeters
     let memory: MemoryLedger
     let password: [UInt8]?
+    /// Of `password`, on a node with TLS.
+    let passwordHash: PasswordHash?
+    let access: AccessControl
     /// Commands for other nodes are forwarded instead of redirected.
     let isProxy: Bool
     private let port = Mutex(0)
@@ -35,6 +39,8 @@ final class RedisDesk: Sendable {
         self.group = group
         self.pipeline = pipeline
         self.password = password
+        passwordHash = group.node.options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
+        access = pipeline.access
         isProxy = group.node.options.respProxy
         self.memory = memory
         self.meters = meters
@@ -152,10 +158,11 @@ final class RedisDesk: Sendable {
     ) async throws -> RESPValue {
         switch question {
         case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
-        case .info(let sections): return .lines(try await info().text(sections))
+        case .info(let sections): return .lines(try await info(for: caller).text(sections))
         case .configuration(let patterns): return configuration(patterns)
         case .size:
-            try await waitForWrites(caller)
+            // The scans are only barriers, so the caller needs no right to read.
+            try await waitForWrites(Caller(.node, origin: caller.origin))
             return .integer(Int64(clamping: try await keys()))
         case .randomKey: return try await randomKey(caller)
         case .keys(let pattern): return try await list(Glob(pattern), caller, counts: counts) { _ in true }
@@ -233,7 +240,7 @@ final class RedisDesk: Sendable {
         return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
     }
 
-    private func info() async throws -> NodeInfo {
+    private func info(for caller: Caller) async throws -> NodeInfo {
         var info = NodeInfo()
         let now = HostClock.wall()
         info.version = ServerVersion.current
@@ -244,7 +251,7 @@ final class RedisDesk: Sendable {
         info.commands = meters.commands.value
         info.replicas = max(0, (group.node.host?.status.membership.members.count ?? 1) - 1)
         // Clients begin with this question, also while a group has no leader.
-        info.keys = (try? await keys()) ?? 0
+        if try access.authorizer.rights(of: caller.principal).has(.monitor) { info.keys = (try? await keys()) ?? 0 }
         info.isProxied = isProxy
         return info
     }
@@ -354,7 +361,10 @@ final class RedisDesk: Sendable {
         for shard in try await served() where shard >= position.shard {
             if shard > position.shard { position = ScanCursors.Position(shard: shard, after: []) }
             while left > 0 {
-                guard let page = try await page(shard, caller, after: position.after, limit: min(left, Self.pageKeys))
+                guard
+                    let page = try await page(
+                        shard, caller, after: position.after, limit: min(left, Self.pageKeys),
+                        prefix: pattern?.prefix ?? [])
                 else {
                     break
                 }

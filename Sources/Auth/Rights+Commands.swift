@@ -1,0 +1,22 @@
+package import FlotillaDataModel
+package import Keyspace
+
+extension Rights {
+    /// Checks every key that the transaction may touch, whether or not its guards hold.
+    package func refusal(of transaction: Transaction) -> KvError? {
+        if isAdmin { return nil }
+        for condition in transaction.guards where !canRead(condition.key) { return denial("read", condition.key) }
+        for command in transaction.commands {
+            // A grant that covers a command's prefix also covers all keys below it.
+            let (key, traits): ([UInt8], CommandTraits) = (command.key, command.traits)
+            if traits.contains(.writes), !canWrite(key) { return denial("write", key) }
+            if traits.contains(.reads) || !traits.contains(.writes), !canRead(key) { return denial("read", key) }
+            if let destination = command.destination, !canWrite(destination) { return denial("write", destination) }
+        }
+        return nil
+    }
+
+    private func denial(_ access: String, _ key: [UInt8]) -> KvError {
+        denial("may not \(access) the key \(quoted(key))")
+    }
+}

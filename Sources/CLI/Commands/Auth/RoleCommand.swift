@@ -1,0 +1,105 @@
+import ArgumentParser
+import Client
+import FlotillaAuth
+import FlotillaCommandSupport
+
+struct RoleCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "role", abstract: "Manage roles.",
+        discussion: """
+            A role is a set of permissions. The roles admin, monitor, readonly and readwrite are built in.
+
+            Example:
+              flotilla role add shop --read-write orders/ --read prices/
+              flotilla user grant alice shop
+            """,
+        subcommands: [Add.self, Remove.self, List.self, GrantPermissions.self, Revoke.self])
+
+    struct Add: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Create a role.")
+
+        @Argument(help: "The role's name.") var name: String
+        @OptionGroup var permissions: PermissionOptions
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws { try await cluster.submit(.addRole(name, permissions.grants)) }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Delete a role, and take it from its users.")
+
+        @Argument(help: "The role's name.") var name: String
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws { try await cluster.submit(.removeRole(name)) }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "List the roles and their permissions.")
+
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws {
+            let listing: AuthListing = try await cluster.makeController().usersAndRoles()
+            guard cluster.format == .json else {
+                return try StandardOutput.write(
+                    tableText(["ROLE", "PERMISSIONS"], listing.roles.map { [$0.name, $0.grants.text] }))
+            }
+            let roles: [JSONObject] = listing.roles.map { role in
+                var object: JSONObject = JSONObject()
+                object.set("name", role.name)
+                object.set("permissions", role.grants.json)
+                return object
+            }
+            try writeJSON(["roles": roles])
+        }
+    }
+
+    struct GrantPermissions: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "grant", abstract: "Add permissions to a role.")
+
+        @Argument(help: "The role's name.") var name: String
+        @OptionGroup var permissions: PermissionOptions
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws { try await cluster.submit(.grant(role: name, permissions.atLeastOne())) }
+    }
+
+    struct Revoke: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Remove permissions from a role.")
+
+        @Argument(help: "The role's name.") var name: String
+        @OptionGroup var permissions: PermissionOptions
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws { try await cluster.submit(.revoke(role: name, permissions.atLeastOne())) }
+    }
+}
+
+struct PermissionOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Read keys with this prefix; '' covers all keys. Repeatable.", valueName: "prefix"))
+    var read: [String] = []
+    @Option(help: ArgumentHelp("Set and delete keys with this prefix. Repeatable.", valueName: "prefix"))
+    var write: [String] = []
+    @Option(help: ArgumentHelp("Both --read and --write. Repeatable.", valueName: "prefix"))
+    var readWrite: [String] = []
+    @Flag(help: "Read node status and metrics, and open the dashboard.") var monitor: Bool = false
+    @Flag(help: "Access all keys, and manage the cluster, its users and its backups.") var admin: Bool = false
+
+    var grants: Set<Grant> {
+        Grant.set(
+            admin: admin, monitor: monitor, read: (read + readWrite).map { ArgumentText.bytes(of: $0) },
+            write: (write + readWrite).map { ArgumentText.bytes(of: $0) })
+    }
+
+    func atLeastOne() throws(ValidationError) -> Set<Grant> {
+        guard !grants.isEmpty else {
+            throw ValidationError("Give --read, --write, --read-write, --monitor or --admin.")
+        }
+        return grants
+    }
+}

@@ -1,0 +1,129 @@
+internal import FlotillaAdmission
+internal import FlotillaAuth
+internal import GRPCCore
+internal import Keyspace
+internal import NIOHPACK
+internal import Wire
+
+/// Authorizes each gRPC call by its `CallRule`, and finds its handler. A refused call's messages are never read.
+final class CallDesk: Sendable {
+    private typealias MakeCall = @Sendable (StreamAccount, Principal, ConnectionLogin, _ timeout: String?) -> StreamCall
+
+    private struct Route {
+        let name: String
+        let permission: Permission
+        let ledger: MemoryLedger
+        let make: MakeCall
+    }
+
+    private static let pathPrefix: String = "/flotilla.v1."
+
+    let transport: RouterTransport = RouterTransport()
+    let router: RPCRouter<RouterTransport>
+    private let routes: [String: Route]
+    private let gate: ConnectionGate
+    private let access: AccessControl
+    private let clientMemory: MemoryLedger
+
+    init(_ services: [any RegistrableRPCService], access: AccessControl, gate: ConnectionGate, memory: MemoryBudget) {
+        var router: RPCRouter<RouterTransport> = RPCRouter()
+        var routes: [String: Route] = [:]
+        func add(_ path: String, _ ledger: MemoryLedger, _ make: (String, CallRule) -> MakeCall) {
+            let name: String = String(path.dropFirst(Self.pathPrefix.count))
+            guard let rule = CallRule.all[name] else { return }
+            routes[path] = Route(name: name, permission: rule.permission, ledger: ledger, make: make(name, rule))
+        }
+        for service in services { service.registerMethods(with: &router) }
+        for method in router.methods {
+            add("/" + method.fullyQualifiedMethod, memory.peers) { [transport] name, rule in
+                { account, principal, login, timeout in
+                    let metadata: Metadata = timeout.map { ["grpc-timeout": .string($0)] } ?? [:]
+                    let grant: AuthorizedCall = AuthorizedCall(
+                        name: name, rule: rule, principal: principal, address: login.address, access: access)
+                    return StreamCall(
+                        RoutedCall(method, metadata, transport, account, grant), budget: account, greets: false)
+                }
+            }
+        }
+        for service in services {
+            for (path, make) in (service as? any SpeakingService)?.calls ?? [:] {
+                add(path, service is KvService ? memory.clients : memory.peers) { _, _ in
+                    { account, principal, login, timeout in
+                        make(
+                            account,
+                            Caller(
+                                principal, origin: login.origin,
+                                timeoutNanoseconds: timeout.flatMap(GRPCTimeout.nanoseconds)))
+                    }
+                }
+            }
+        }
+        (self.router, self.routes, self.gate, self.access, clientMemory) = (
+            router, routes, gate, access, memory.clients
+        )
+    }
+
+    func receive(_ headers: HPACKHeaders, _ connection: ConnectionTable.Number, _ login: ConnectionLogin)
+        -> StreamConnection.Reception
+    {
+        var (path, isPost, isGRPC, isPlain): (String, Bool, Bool, Bool) = ("", false, false, true)
+        var (timeout, authorization): (String?, String?) = (nil, nil)
+        // HTTP/2 header names are lowercase.
+        for (name, value, _) in headers {
+            switch name {
+            case ":path": path = value
+            case ":method": isPost = value == "POST"
+            case "content-type": isGRPC = value == "application/grpc" || value == "application/grpc+proto"
+            case "grpc-encoding": isPlain = isPlain && value == "identity"
+            case "grpc-timeout": timeout = value
+            case "authorization": authorization = value
+            default: break
+            }
+        }
+        guard isGRPC else { return .refused([":status": "415"]) }
+        guard isPost else { return refused(RPCError(code: .invalidArgument, message: "gRPC requires the POST method")) }
+        guard isPlain else {
+            return refused(
+                RPCError(
+                    code: .unimplemented, message: "compressed messages are not supported; disable compression",
+                    metadata: ["grpc-accept-encoding": "identity"]))
+        }
+        guard let route = routes[path] else {
+            let name: String = String(decoding: path.utf8.prefix(128), as: UTF8.self)
+            return refused(RPCError(code: .unimplemented, message: "this node doesn't serve \(name)"))
+        }
+        guard let principal = login.principal(for: authorization) else {
+            return serve(route, afterChecking: authorization ?? "", connection, login, timeout: timeout)
+        }
+        do { try access.require(route.permission, for: route.name, of: principal, from: login.address) } catch {
+            return refused(RPCError(error))
+        }
+        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate) else {
+            return refused(.noMemory)
+        }
+        return .served(route.make(account, principal, login, timeout))
+    }
+
+    private func serve(
+        _ route: Route, afterChecking header: String, _ connection: ConnectionTable.Number, _ login: ConnectionLogin,
+        timeout: String?
+    ) -> StreamConnection.Reception {
+        // An unauthenticated caller must not use the memory that is reserved for peers.
+        guard let account = StreamAccount(ledger: clientMemory, holder: connection, gate: gate) else {
+            return refused(.noMemory)
+        }
+        let call: PendingCall = PendingCall()
+        login.logIn(header) { [access] result in
+            call.resolve { () throws(KvError) in
+                let principal: Principal = try result.get()
+                try access.require(route.permission, for: route.name, of: principal, from: login.address)
+                return route.make(account, principal, login, timeout)
+            }
+        }
+        return .served(StreamCall(call, budget: account, greets: false))
+    }
+
+    private func refused(_ error: RPCError) -> StreamConnection.Reception {
+        .refused(.trailers(.failed(error), isAlone: true))
+    }
+}

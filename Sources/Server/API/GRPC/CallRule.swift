@@ -1,0 +1,85 @@
+package import FlotillaAuth
+internal import SwiftProtobuf
+internal import Wire
+
+/// The permission that an RPC needs. An RPC without a rule is not served.
+package struct CallRule: Sendable {
+    package let permission: Permission
+    /// Describes a request for the audit log; `nil` if the RPC is not audited.
+    var describe: (@Sendable ([UInt8]) -> String?)?
+
+    private static let user: CallRule = CallRule(permission: .authenticated)
+    private static let monitor: CallRule = CallRule(permission: .monitor)
+    private static let admin: CallRule = CallRule(permission: .admin)
+    private static let node: CallRule = CallRule(permission: .node)
+
+    private static func audited<Request: SwiftProtobuf.Message>(_: Request.Type) -> CallRule {
+        CallRule(permission: .admin) { try? Request(serializedBytes: $0).jsonString() }
+    }
+
+    /// By service and method, without the package `flotilla.v1`.
+    package static let all: [String: CallRule] = [
+        // The request pipeline checks each key.
+        "Kv/Session": user,
+        "Kv/Call": user,
+
+        "Auth/WhoAmI": user,
+        "Auth/List": admin,
+        "Auth/Change": CallRule(permission: .admin) {
+            try? AuthChange(
+                Flotilla_V1_AuthChangeRequest(serializedBytes: $0), password: nil, mask: SessionMask(high: 0, low: 0)
+            ).description
+        },
+        "Auth/FetchPolicy": node,
+        "Auth/PushPolicy": node,
+
+        // Clients need the shard map for routing.
+        "Controller/Query": user,
+        "Controller/Cluster": user,
+        "Controller/Join": audited(Flotilla_V1_JoinRequest.self),
+        "Controller/Leave": audited(Flotilla_V1_LeaveRequest.self),
+        "Controller/Move": audited(Flotilla_V1_MoveRequest.self),
+        "Controller/GiveUp": audited(Flotilla_V1_GiveUpRequest.self),
+        "Controller/Pin": audited(Flotilla_V1_PinRequest.self),
+        "Controller/Unpin": audited(Flotilla_V1_UnpinRequest.self),
+        "Controller/Weigh": audited(Flotilla_V1_WeighRequest.self),
+        "Controller/Hold": audited(Flotilla_V1_HoldRequest.self),
+        "Controller/Release": audited(Flotilla_V1_ReleaseRequest.self),
+        "Controller/ReportMove": node,
+        "Controller/ReportGroup": node,
+
+        // The response lists only the hot keys that the caller may read.
+        "Status/Node": monitor,
+        "Status/Members": monitor,
+        "Status/ChangeMembers": audited(Flotilla_V1_ChangeMembersRequest.self),
+
+        "Upgrade/Prepare": audited(Flotilla_V1_VersionRequest.self),
+        "Upgrade/Activate": audited(Flotilla_V1_VersionRequest.self),
+        "Upgrade/RebuildMap": audited(Flotilla_V1_RebuildMapRequest.self),
+        "Upgrade/ReadControllerState": node,
+        "Upgrade/ReadShardRecords": node,
+
+        "Consistency/Check": audited(Flotilla_V1_CheckRequest.self),
+        "Consistency/Checkpoint": node,
+        "Consistency/Digest": node,
+        "Consistency/Quarantine": node,
+        "Consistency/HoldLog": node,
+
+        // An admin may open only the export that a backup reads.
+        "Peer/OpenExport": CallRule(permission: .admin) {
+            guard case .copy? = (try? Flotilla_V1_OpenExportRequest(serializedBytes: $0))?.what else { return nil }
+            return "backup"
+        },
+        "Peer/ReadExport": admin,
+        "Peer/CloseExport": admin,
+        "Peer/Raft": node,
+        "Peer/TakeSnapshot": node,
+        "Peer/Identify": node,
+        "Peer/PrepareShard": node,
+        "Peer/ShardChanges": node,
+        "Peer/FreezeShard": node,
+        "Peer/StageShard": node,
+        "Peer/HandOver": node,
+        "Peer/CollectShard": node,
+    ]
+}

@@ -1,0 +1,143 @@
+"""Every operation with every identity. The expected results are written independently of the server's tables."""
+
+import re
+from pathlib import Path
+
+from auth_cluster import AuthCluster, Redis
+from checks import check
+from harness import ROOT, require, wait_for
+from rpc import Session, peer_pb2
+
+USERS = {
+    "other": ["--read-write", "{t}b"], "reader": ["--read", "{t}a"], "writer": ["--write", "{t}a"],
+    "owner": ["--read-write", "{t}a"], "monitor": ["--monitor"],
+}
+NODE = {"node"}
+ADMIN = NODE | {"admin"}
+MONITOR = ADMIN | {"monitor"}
+BOTH = ADMIN | {"owner"}
+READ, WRITE = BOTH | {"reader"}, BOTH | {"writer"}
+USER = ADMIN | set(USERS)
+# "stranger" has a valid certificate but no user.
+ANYONE = USER | {"anonymous", "stranger"}
+KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
+
+# All other RPCs are for nodes.
+RPCS = [
+    (USER, "Session Call WhoAmI Query Cluster"),
+    (MONITOR, "Node Members"),
+    (ADMIN, "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate RebuildMap "
+            "Check ReadExport CloseExport"),
+]
+
+# K and S are keys of the prefix, and F is outside every prefix.
+REDIS = [
+    (ANYONE, "RESET"),
+    (USER, "PING, ECHO x, HELLO, SELECT 0, READONLY, READWRITE, ASKING, TIME, INFO, WAIT 0 0, LOLWUT, UNWATCH, MULTI, EXEC, "
+           "DISCARD, ACL WHOAMI, CONFIG GET save, FLOTILLA.SESSION NEW, CLIENT ID, CLIENT INFO, CLIENT GETNAME, "
+           "CLIENT SETNAME x, CLIENT SETINFO LIB-VER 1, CLIENT REPLY ON, CLIENT NO-EVICT ON, CLIENT NO-TOUCH ON, "
+           "CLUSTER SLOTS, CLUSTER SHARDS, CLUSTER NODES, CLUSTER INFO, CLUSTER MYID, CLUSTER KEYSLOT F, COMMAND COUNT, "
+           "COMMAND LIST, COMMAND INFO get, COMMAND DOCS get, COMMAND GETKEYS get F"),
+    (READ, "GET K, MGET K S, STRLEN K, GETRANGE K 0 1, SUBSTR K 0 1, EXISTS K, TYPE K, TOUCH K, TTL K, PTTL K, EXPIRETIME K, "
+           "PEXPIRETIME K, OBJECT ENCODING K, WATCH K, KEYS {t}a*, SCAN 0 MATCH {t}a*"),
+    (WRITE, "SET K 1, SETNX K 1, SETEX K 99 1, PSETEX K 99 1, MSET K 1 S 1, MSETNX K 1 S 1, APPEND K 1, SETRANGE K 0 1, DEL K, "
+            "UNLINK K, EXPIRE K 99, PEXPIRE K 99, EXPIREAT K 1, PEXPIREAT K 1, PERSIST K"),
+    (BOTH, "SET K 1 GET, GETSET K 1, GETDEL K, GETEX K EX 99, INCR K, DECR K, INCRBY K 1, DECRBY K 1, INCRBYFLOAT K 1, "
+           "RENAME K S, RENAMENX K S, COPY K S"),
+    (MONITOR, "DBSIZE, CLIENT LIST, SLOWLOG LEN"),
+    (ADMIN, "MGET K F, MSET K 1 F 1, DEL K F, RENAME K F, RENAME F K, COPY K F, COPY F K, KEYS *, SCAN 0, RANDOMKEY, "
+            "CLUSTER GETKEYSINSLOT 1 1, CLUSTER COUNTKEYSINSLOT 1, SLOWLOG GET, SLOWLOG RESET, ACL USERS, ACL LIST, "
+            "CLIENT KILL ID 9999, CONFIG SET a b, FLUSHALL, FLUSHDB"),
+]
+
+
+def step(key=KEY, guards=(), **action):
+    return {"transaction": {"steps": [{"key": key, **action}], "guards": guards}}
+
+
+KV = [
+    (USER, [{"close_session": {}, "session": bytes(16)}]),
+    (READ, [{"get": {"key": KEY}}, {"scan": {"start": b"{t}a", "end": b"{t}b"}}, step(read={}), step(list={"limit": 1}),
+            step(check={"if": {"present": True}})]),
+    (WRITE, [{"put": {"key": KEY}}, {"append": {"key": KEY}}, {"delete": {"key": KEY}}, step(set={}), step(delete={}),
+             step(append=b"1"), step(overwrite={}), step(limit={}), step(delete_all={"limit": 1}), step(delete_range={"limit": 1})]),
+    (BOTH, [{"compare_and_set": {"key": KEY, "expected": b"1"}}, step(set={"if": {"equal": b"1"}}), step(add=1),
+            step(add_decimal=b"1"), step(rename={"key": SECOND}), step(copy={"key": SECOND}),
+            step(set={}, guards=[{"key": KEY, "condition": {"present": True}}])]),
+    (ADMIN, [{"scan": {"start": b"{t}a"}}, {"list_sessions": {}}, step(b"{t}", list={"limit": 1}),
+             step(b"{t}", delete_all={"limit": 1}), step(FOREIGN, copy={"key": KEY}), step(rename={"key": FOREIGN}),
+             step(set={}, guards=[{"key": FOREIGN, "condition": {"equal": b"1"}}]),
+             {"get": {"key": FOREIGN}, "on_behalf_of": "admin"}]),
+]
+
+
+def results(cluster, identity):
+    """Yields each operation, the identities that may run it, and its status."""
+    controller, node = cluster.nodes
+    for path in sorted(Path(ROOT, "Proto/flotilla/v1").glob("*.proto")):
+        service = re.search(r"^service (\w+)", path.read_text(), re.M)[1]
+        for method in re.findall(r"^ +rpc (\w+)", path.read_text(), re.M):
+            allowed = next((who for who, names in RPCS if method in names.split()), NODE)
+            yield method, allowed, cluster.call(identity, controller if service == "Controller" else node, f"{service}/{method}")[0]
+    for allowed, export in [(ADMIN, {"copy": {}}), (NODE, {"shard": {}}), (NODE, {"repair": {}})]:
+        yield export, allowed, cluster.call(identity, node, "Peer/OpenExport", peer_pb2.OpenExportRequest(**export).SerializeToString())[0]
+    for allowed, requests in KV:
+        for request in requests:
+            for target in cluster.nodes:
+                code, response = cluster.kv(identity, target, forward=True, **request)
+                require(code == "OK" or identity not in allowed, f"{identity}: {request}: {response}")
+                yield request, allowed, code
+    client = Redis(cluster, identity)
+    for allowed, commands in REDIS:
+        for command in commands.split(", "):
+            reply = client(*[{"K": KEY, "S": SECOND, "F": FOREIGN}.get(word, word) for word in command.split()])
+            yield command, allowed, reply if isinstance(reply, str) else "OK"
+    for allowed, path in [(ANYONE, "/healthz"), (ANYONE, "/readyz"), (MONITOR, "/metrics")]:
+        yield path, allowed, str(cluster.https(identity, node.http_port, path).status)
+
+
+def outcome(status):
+    if re.search("UNAUTHENTICATED|NOAUTH|^401", status):
+        return "unauthenticated"
+    if re.search("PERMISSION_DENIED|NOPERM|^403", status):
+        return "denied"
+    return status if re.search("UNIMPLEMENTED|DEADLINE|ERR unknown|ERR wrong number", status) else "allowed"
+
+
+@check(["rocksdb"])
+def auth_matrix_of_operations_and_identities(engine):
+    with AuthCluster(engine, resp=["--resp-flush"]).up() as cluster:
+        controller, node = cluster.nodes
+        require(cluster.call("admin", node, "Peer/Identify")[0] == "PERMISSION_DENIED", "TLS alone must protect peer calls")
+        for name, permissions in USERS.items():
+            cluster.add_user(name, *permissions)
+        cluster.enable()
+
+        known = {name.decode().upper().replace("|", " ") for name in Redis(cluster, "admin")("COMMAND", "LIST")}
+        tested = {" ".join(line.split()[:count]) for _, lines in REDIS for line in lines.split(", ") for count in (1, 2)}
+        wrong = [f"{name} is not in the matrix" for name in known - tested - {"AUTH", "QUIT"} if not name.endswith(" HELP")]
+        for identity in sorted(ANYONE):
+            for operation, allowed, status in results(cluster, identity):
+                expected = {"allowed" if identity in allowed else "denied" if identity in USER else "unauthenticated"}
+                if allowed == NODE and identity != "node":
+                    expected.add("denied")
+                if outcome(status) not in expected:
+                    wrong.append(f"{identity}: {operation}: {status}")
+        require(not wrong, "\n".join(wrong[:30]))
+
+        require(cluster.kv("node", get={"key": KEY}, on_behalf_of="other")[0] == "PERMISSION_DENIED", "forwarded as the node")
+
+        session = Session()
+        stamp = {"session": session.token, "session_end_ms": session.end, "sequence": 1, "lowest_unanswered": 1, "forward": True}
+        sums = [cluster.kv(user, target, **step(key, add=amount), **stamp)[1].transaction.steps[0].number
+                for user, key, amount in [("owner", b"{t}a9", 42), ("other", b"{t}b9", 7)] for target in (node, controller)]
+        require(sums == [42, 42, 7, 7], f"a session must belong to one user, also when forwarded: {sums}")
+        for listed in cluster.kv("admin", list_sessions={})[1].sessions.sessions:
+            cluster.kv("admin", close_session={}, session=listed.token)
+        require(all(row.closed for row in cluster.kv("admin", list_sessions={})[1].sessions.sessions), "an admin closes any session")
+
+        def is_hot():
+            Redis(cluster, "reader").pipeline(*[("GET", KEY)] * 500)
+            return KEY in cluster.call("admin", node, "Status/Node")[1]
+        wait_for("a hot key", is_hot)
+        require(KEY not in cluster.call("monitor", node, "Status/Node")[1], "a monitor sees a hot key")
