@@ -36,6 +36,7 @@ import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401
 import tls_checks  # noqa: F401
+import transfer_checks  # noqa: F401
 import upgrade_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401

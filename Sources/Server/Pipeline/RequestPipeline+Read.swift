@@ -68,7 +68,7 @@ extension RequestPipeline {
                 return nil
             }
             return try reader.scan(
-                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
+                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly, withExpiry: scan.withExpiry,
                 bytesMax: Self.pageBytesMax
             ).map { .page(pairs: $0.pairs, more: $0.more) }
         case .listSessions(let page):

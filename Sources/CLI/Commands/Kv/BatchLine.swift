@@ -1,5 +1,3 @@
-internal import FlotillaCommandSupport
-
 /// Divides what comes in pieces into lines. A line feed ends one, a carriage return before it is a part of the end, and the
 /// last line needs none.
 package struct LineSplitter {
@@ -74,24 +72,23 @@ package enum BatchOperation: Equatable, Sendable {
 
     private static let forms =
         "lines are get KEY, put KEY VALUE, append KEY VALUE, delete KEY, or cas KEY EXPECTED VALUE"
-    /// Of a line in a sentence.
-    private static let shownMax = 60
+    
+/// Returns `nil` for a blank line or a comment.
+package init?(_ bytes: [UInt8], isQuoted: Bool = false) throws(Mistake) {
+guard var line = InputLine(bytes, isQuoted: isQuoted) else { return nil }
+do throws(InputLine.Failure) { self = try line.parse(Self.parse) } catch {
+throw Mistake(sentence: "\"\(line.excerpt)\" is not a valid operation; \(error.message(usage: Self.forms))")
+}
+}
 
-    package init(_ line: [UInt8]) throws(Mistake) {
-        let space = UInt8(ascii: " ")
-        let words = line.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false).map(Array.init)
-        switch (String(decoding: words[0], as: UTF8.self), words.count) {
-        case ("get", 2): self = .get(words[1])
-        case ("put", 3): self = .put(words[1], words[2])
-        case ("append", 3): self = .append(words[1], words[2])
-        case ("delete", 2): self = .delete(words[1])
-        case ("cas", 3):
-            let values = words[2].split(separator: space, maxSplits: 1, omittingEmptySubsequences: false)
-            guard values.count == 2 else { fallthrough }
-            self = .compareAndSet(words[1], expected: Array(values[0]), value: Array(values[1]))
-        default:
-            let shown = String(decoding: TerminalText.escape(Array(line.prefix(Self.shownMax))), as: UTF8.self)
-            throw Mistake(sentence: "\"\(shown)\" is not a valid operation; \(Self.forms)")
-        }
-    }
+private static func parse(_ line: inout InputLine) throws(InputLine.Failure) -> BatchOperation {
+switch line.name {
+case "get": return .get(try line.key())
+case "put": return .put(try line.key(), try line.value())
+case "append": return .append(try line.key(), try line.value())
+case "delete": return .delete(try line.key())
+case "cas": return .compareAndSet(try line.key(), expected: try line.word(), value: try line.value())
+default: throw .malformed
+}
+}
 }

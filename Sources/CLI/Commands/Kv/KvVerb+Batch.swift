@@ -10,7 +10,7 @@ extension KvVerb {
             abstract: "Execute operations from standard input and print one result per line.",
             discussion: """
                 Operations: get KEY | put KEY VALUE | append KEY VALUE | delete KEY | cas KEY EXPECTED VALUE. \
-                VALUE is the rest of the line, without LF or CR LF. There is no quoting. A blank line gets an \
+                VALUE is the rest of the line, without LF or CR LF. A blank line or # comment gets an \
                 empty result. Results are printed in input order, but operations may execute in any order unless \
                 --in-order is set. Use -w json for values that contain newlines.
 
@@ -19,6 +19,7 @@ extension KvVerb {
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Execute the operations sequentially.") var inOrder = false
+@Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
 
         private static let runningMax = 256
 
@@ -27,7 +28,7 @@ extension KvVerb {
         func run() async throws {
             let client = cluster.makeClient()
             let feed = BatchFeed(runningMax: inOrder ? 1 : Self.runningMax)
-            try HostThread.detach(name: "input") { feed.read { await Self.carryOut($0, client) } }
+            try HostThread.detach(name: "input") { [quoted] in feed.read { await Self.carryOut($0, isQuoted: quoted, client) } }
             var worst = ExitCode.success
             var failure: OutputFailure?
             for await _ in feed.changes {
@@ -105,17 +106,17 @@ extension KvVerb {
             return object
         }
 
-        private static func carryOut(_ line: LineSplitter.Line, _ client: FlotillaClient) async -> BatchResult {
+        private static func carryOut(_ line: LineSplitter.Line, isQuoted: Bool, _ client: FlotillaClient) async -> BatchResult {
             guard case .whole(let bytes) = line else {
                 return BatchResult(
                     outcome: .error("the line exceeds the maximum key and value size"), exitCode: Exit.usage.rawValue)
             }
-            if bytes.isEmpty { return BatchResult(outcome: .blank, exitCode: 0) }
-            let operation: BatchOperation
-            do throws(BatchOperation.Mistake) { operation = try BatchOperation(bytes) } catch {
+            let operation: BatchOperation?
+            do throws(BatchOperation.Mistake) { operation = try BatchOperation(bytes, isQuoted: isQuoted) } catch {
                 return BatchResult(outcome: .error(error.sentence), exitCode: Exit.usage.rawValue)
             }
-            do throws(ClientError) {
+            guard let operation else { return BatchResult(outcome: .blank, exitCode: 0) }
+do throws(ClientError) {
                 let outcome = try await carryOut(operation, client)
                 let isThere =
                     switch outcome {

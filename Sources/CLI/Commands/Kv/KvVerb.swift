@@ -12,7 +12,7 @@ struct KvVerb: AsyncParsableCommand {
             """,
         subcommands: [
             Get.self, Put.self, Append.self, Delete.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
-            TTL.self, HotKeys.self, Sessions.self,
+            TTL.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
         ])
 
     struct Get: AsyncParsableCommand {

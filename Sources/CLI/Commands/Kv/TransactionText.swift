@@ -17,10 +17,9 @@ package struct TransactionText {
         put-for DURATION KEY VALUE, append KEY VALUE, add KEY NUMBER, delete KEY, rename KEY OTHER, copy KEY OTHER, \
         keep-for DURATION KEY, keep KEY, list PREFIX, delete-all PREFIX, delete-range FIRST END
         """
-    /// Of a line in a sentence.
-    private static let shownMax = 60
+    
 
-    package init(_ text: [UInt8]) throws(Mistake) {
+    package init(_ text: [UInt8], isQuoted: Bool = false) throws(Mistake) {
         var splitter = LineSplitter(bytesMax: Limits.requestBytesMax)
         splitter.take(text)
         var number = 0
@@ -29,12 +28,11 @@ package struct TransactionText {
             guard case .whole(let bytes) = line else {
                 throw Mistake(sentence: "line \(number) exceeds the maximum key and value size")
             }
-            if bytes.isEmpty || bytes.first == UInt8(ascii: "#") { continue }
-            guard let item = Self.read(bytes) else {
-                let shown = String(
-                    decoding: TerminalText.escape(Array(bytes.prefix(Self.shownMax))), as: UTF8.self)
-                throw Mistake(sentence: "line \(number), \"\(shown)\", is not valid: \(Self.forms)")
-            }
+            guard var input = InputLine(bytes, isQuoted: isQuoted) else { continue }
+let item: Item
+do throws(InputLine.Failure) { item = try input.parse(Self.parse) } catch {
+throw Mistake(sentence: "line \(number), \"\(input.excerpt)\", is not valid: \(error.message(usage: Self.forms))")
+}
             switch item {
             case .condition(let condition): transaction.guards.append(condition)
             case .step(let step):
@@ -75,62 +73,45 @@ package struct TransactionText {
         case step(KeyStep)
     }
 
-    private static func read(_ line: [UInt8]) -> Item? {
-        let space = UInt8(ascii: " ")
-        /// The first words, and the rest of the line as the last of them.
-        func words(_ count: Int) -> [[UInt8]]? {
-            let words = line.split(separator: space, maxSplits: count, omittingEmptySubsequences: false)
-            return words.count == count + 1 ? words.dropFirst().map(Array.init) : nil
-        }
-        func duration(_ word: [UInt8]) -> KeyLifetime? {
-            // A lifetime of nothing would delete the key.
-            GoDuration(argument: String(decoding: word, as: UTF8.self)).flatMap { duration in
-                duration.value.milliseconds > 0 ? .lasts(duration.value.milliseconds) : nil
-            }
-        }
-        func key() -> [UInt8]? { words(1).flatMap { $0[0].contains(space) ? nil : $0[0] } }
-        func one(_ action: KeyAction) -> Item? { key().map { .step(KeyStep($0, action)) } }
-        func two(_ action: ([UInt8]) -> KeyAction?) -> Item? {
-            words(2).flatMap { words in action(words[1]).map { .step(KeyStep(words[0], $0)) } }
-        }
-        func condition(_ condition: KeyCondition) -> Item? { key().map { .condition(KeyGuard($0, condition)) } }
-        switch String(decoding: line.prefix { $0 != space }, as: UTF8.self) {
-        case "if": return words(2).map { .condition(KeyGuard($0[0], .equal($0[1]))) }
-        case "if-absent": return condition(.absent)
-        case "if-present": return condition(.present)
-        case "if-version":
-            return words(2).flatMap { words in
-                UInt64(String(decoding: words[1], as: UTF8.self)).map { .condition(KeyGuard(words[0], .version($0))) }
-            }
-        case "list": return one(.list(from: [], limit: Limits.transactionKeysMax))
-        case "delete-all": return one(.deleteAll(limit: Limits.transactionKeysMax))
-        case "delete-range":
-            return words(2).flatMap { ends in
-                // With a space behind it, the end would be within the range.
-                guard !ends[1].contains(space) else { return nil }
-                let shared = Array(zip(ends[0], ends[1]).prefix { $0 == $1 }.map(\.0))
-                return .step(
-                    KeyStep(shared, .deleteRange(from: ends[0], to: ends[1], limit: Limits.transactionKeysMax)))
-            }
-        case "get": return one(.read)
-        case "put": return two { .set(value: $0) }
-        case "put-for":
-            return words(3).flatMap { words in
-                duration(words[0]).map { .step(KeyStep(words[1], .set(value: words[2], $0))) }
-            }
-        case "append": return two { .append($0) }
-        case "add":
-            return two { text in
-                Int64(String(decoding: text, as: UTF8.self)).map { .add($0) }
-                    ?? DecimalNumber(text).map { _ in .addDecimal(text) }
-            }
-        case "delete": return one(.delete())
-        case "rename": return two { .rename(to: $0, replaces: true) }
-        case "copy": return two { .copy(to: $0, replaces: true) }
-        case "keep-for":
-            return words(2).flatMap { words in duration(words[0]).map { .step(KeyStep(words[1], .limit($0))) } }
-        case "keep": return one(.limit(.endless))
-        default: return nil
-        }
-    }
+    private static func parse(_ line: inout InputLine) throws(InputLine.Failure) -> Item {
+switch line.name {
+case "if": return .condition(KeyGuard(try line.key(), .equal(try line.value())))
+case "if-absent": return .condition(KeyGuard(try line.key(), .absent))
+case "if-present": return .condition(KeyGuard(try line.key(), .present))
+case "if-version":
+let key: [UInt8] = try line.key()
+guard let version = UInt64(try line.text()) else { throw .malformed }
+return .condition(KeyGuard(key, .version(version)))
+default: return .step(try step(&line))
+}
+}
+
+private static func step(_ line: inout InputLine) throws(InputLine.Failure) -> KeyStep {
+let limit: Int = Limits.transactionKeysMax
+switch line.name {
+case "get": return KeyStep(try line.key(), .read)
+case "put": return KeyStep(try line.key(), .set(value: try line.value()))
+case "append": return KeyStep(try line.key(), .append(try line.value()))
+case "delete": return KeyStep(try line.key(), .delete())
+case "rename": return KeyStep(try line.key(), .rename(to: try line.key(takesRest: true), replaces: true))
+case "copy": return KeyStep(try line.key(), .copy(to: try line.key(takesRest: true), replaces: true))
+case "keep": return KeyStep(try line.key(), .limit(.endless))
+case "list": return KeyStep(try line.key(), .list(from: [], limit: limit))
+case "delete-all": return KeyStep(try line.key(), .deleteAll(limit: limit))
+case "delete-range":
+let (start, end): ([UInt8], [UInt8]) = (try line.key(), try line.key())
+return KeyStep(zip(start, end).prefix { $0 == $1 }.map { $0.0 }, .deleteRange(from: start, to: end, limit: limit))
+case "add":
+let (key, amount): ([UInt8], String) = (try line.key(), try line.text())
+if let integer = Int64(amount) { return KeyStep(key, .add(integer)) }
+guard DecimalNumber(Array(amount.utf8)) != nil else { throw .malformed }
+return KeyStep(key, .addDecimal(Array(amount.utf8)))
+case "put-for", "keep-for":
+// A TTL of 0 would delete the key.
+guard let ttl = GoDuration(argument: try line.text())?.value.milliseconds, ttl > 0 else { throw .malformed }
+if line.name == "keep-for" { return KeyStep(try line.key(takesRest: true), .limit(.lasts(ttl))) }
+return KeyStep(try line.key(), .set(value: try line.value(), .lasts(ttl)))
+default: throw .malformed
+}
+}
 }

@@ -2,7 +2,7 @@ internal import FlotillaCommandSupport
 internal import FoundationEssentials
 
 /// JSON as the commands print it.
-enum JSONText {
+package enum JSONText {
     /// An object over several lines.
     static func pretty(_ value: some Encodable) throws -> String {
         try encode(value, isPretty: true)
@@ -21,7 +21,7 @@ enum JSONText {
 
     /// `"name":"text"`, or `"nameBase64":"…"` for bytes that are not UTF-8; straight into a buffer, for lines by the
     /// million.
-    static func append(_ name: String, _ bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {
+    package static func append(_ name: String, _ bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {
         buffer.append(UInt8(ascii: "\""))
         buffer.append(contentsOf: name.utf8)
         guard String(validating: bytes, as: UTF8.self) != nil else {

@@ -1019,6 +1019,9 @@ public nonisolated struct Flotilla_V1_Scan: Sendable {
 
   public var keysOnly: Bool = false
 
+  /// Fill in `Pair.end_ms`. It has no effect with `keys_only`.
+  public var withExpiry: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1032,6 +1035,9 @@ public nonisolated struct Flotilla_V1_Pair: Sendable {
   public var key: Data = Data()
 
   public var value: Data = Data()
+
+  /// The expiry in Unix milliseconds; 2^64 - 1 for a key without a TTL, and 0 without `Scan.with_expiry`.
+  public var endMs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2866,7 +2872,7 @@ nonisolated extension Flotilla_V1_KeyLifetime: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Scan"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}start\0\u{1}end\0\u{1}limit\0\u{3}keys_only\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}start\0\u{1}end\0\u{1}limit\0\u{3}keys_only\0\u{3}with_expiry\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2879,6 +2885,7 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularBytesField(value: &self.end) }()
       case 4: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.keysOnly) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.withExpiry) }()
       default: break
       }
     }
@@ -2900,6 +2907,9 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.keysOnly != false {
       try visitor.visitSingularBoolField(value: self.keysOnly, fieldNumber: 5)
     }
+    if self.withExpiry != false {
+      try visitor.visitSingularBoolField(value: self.withExpiry, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2909,6 +2919,7 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.end != rhs.end {return false}
     if lhs.limit != rhs.limit {return false}
     if lhs.keysOnly != rhs.keysOnly {return false}
+    if lhs.withExpiry != rhs.withExpiry {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2916,7 +2927,7 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Pair"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{3}end_ms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2926,6 +2937,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.endMs) }()
       default: break
       }
     }
@@ -2938,12 +2950,16 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.value.isEmpty {
       try visitor.visitSingularBytesField(value: self.value, fieldNumber: 2)
     }
+    if self.endMs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.endMs, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_Pair, rhs: Flotilla_V1_Pair) -> Bool {
     if lhs.key != rhs.key {return false}
     if lhs.value != rhs.value {return false}
+    if lhs.endMs != rhs.endMs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

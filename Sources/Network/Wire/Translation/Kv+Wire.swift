@@ -25,10 +25,11 @@ extension KvRequest {
                     expected: swap.hasExpected ? swap.expected.array : nil,
                     value: swap.hasValue ? swap.value.array : nil))
         case .scan(let scan):
-            operation = .scan(
-                KvScan(
+            var page: KvScan = KvScan(
                     shard: ShardID(scan.shard), start: scan.start.array, end: scan.end.array,
-                    limit: Int(scan.limit), keysOnly: scan.keysOnly))
+                    limit: Int(scan.limit), keysOnly: scan.keysOnly)
+page.withExpiry = scan.withExpiry
+operation = .scan(page)
         case .closeSession(let close):
             operation = .closeSession(ShardID(close.shard), token: wire.session.array)
         case .listSessions(let list):
@@ -71,6 +72,7 @@ extension KvRequest {
             wire.scan.end = Data(scan.end)
             wire.scan.limit = UInt32(clamping: scan.limit)
             wire.scan.keysOnly = scan.keysOnly
+wire.scan.withExpiry = scan.withExpiry
         case .write(let key, let operation, let stamp):
             switch operation {
             case .put(let value):
@@ -115,7 +117,11 @@ extension KvResponse {
             case .delete(let deleted): .written(.deleted(existed: deleted.existed))
             case .compareAndSet(let compared): .written(.compared(succeeded: compared.succeeded))
             case .scan(let page):
-                .page(pairs: page.pairs.map { KvPair(key: $0.key.array, value: $0.value.array) }, more: page.more)
+                .page(pairs: page.pairs.map { row in
+var pair: KvPair = KvPair(key: row.key.array, value: row.value.array)
+pair.expiry = row.endMs
+return pair
+}, more: page.more)
             case .sessions(let page):
                 .sessions(
                     page.sessions.map {
@@ -146,6 +152,7 @@ extension KvResponse {
                 var row = Flotilla_V1_Pair()
                 row.key = Data(pair.key)
                 row.value = Data(pair.value)
+row.endMs = pair.expiry
                 return row
             }
         case .sessions(let sessions, let more, let logTime):
