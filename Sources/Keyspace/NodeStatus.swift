@@ -17,6 +17,8 @@ public struct NodeStatus: Sendable, Equatable {
         public var isVoter: Bool
         /// In a leader's report: up to where the member's log is known to be the leader's.
         public var matchIndex: UInt64
+        /// In a leader's report: the member has not responded within an election timeout.
+        public var isInactive: Bool = false
 
         public init(id: UInt64, address: String, isVoter: Bool, matchIndex: UInt64 = 0) {
             self.id = id
@@ -35,6 +37,8 @@ public struct NodeStatus: Sendable, Equatable {
         public var roundTripNanoseconds: UInt64?
         /// Milliseconds since that answer.
         public var heardAgoMs: UInt64?
+        /// It responded to one of the last probes.
+        package var isUp: Bool { heardAgoMs.map { $0 < 5_000 } ?? false }
 
         public init(
             id: UInt64, address: String, roundTripNanoseconds: UInt64? = nil, heardAgoMs: UInt64? = nil,
@@ -139,6 +143,10 @@ public struct NodeStatus: Sendable, Equatable {
     /// `nil` for releases cada8d8 and 70b7754.
     public var versions: Versions?
     public var alarms: [Alarm] = []
+    /// Of a group node: its requests to the controller have been failing for seconds.
+    public var isControllerUnreachable: Bool = false
+    /// It takes part in automatic leader balancing.
+    public var balancesLeaders: Bool = false
     /// Why it doesn't take part; `nil` if it does.
     public var obstacle: Obstacle?
     /// Unix milliseconds at which the process began, by its own clock; 0 if unknown.

@@ -54,6 +54,7 @@ public final class ControllerNode: Sendable {
         }
         node.log.info("controller node \(options.id) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
+            Task { await LeaderBalancer(node: node).run() },
             Task { await PolicySync(node: node).run(nil) },
             Task {
                 do { try await node.start(nil) } catch is CancellationError {

@@ -28,7 +28,9 @@ public final class GroupNode: Sendable {
         if try NodeDirectory.identity(at: options.directory) == nil {
             for address in try options.addressesToListenOn() { try address.checkIsFree() }
         }
-        let controllers = ControllerLink(options.controllers, security: options.outgoing)
+        let controllers = ControllerLink(
+            options.controllers, learned: ControllerContact.storedMembers(in: options.directory),
+            security: options.outgoing)
         let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
         let node = try Node(options, log: log) { GroupMachine() }
         self.node = node

@@ -27,7 +27,7 @@ RPCS = [
     (USER, "Session Call WhoAmI Query Cluster"),
     (MONITOR, "Node Members"),
     (ADMIN, "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate RebuildMap "
-            "Check ReadExport CloseExport"),
+            "Check ReadExport CloseExport TransferLeader"),
 ]
 
 # K and S are keys of the prefix, and F is outside every prefix.

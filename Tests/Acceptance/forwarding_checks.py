@@ -20,7 +20,7 @@ def status_of(node, **fields):
 @check(["mixed"])
 def forwarding_python_example_runs_against_every_node(engine):
     with Cluster(engine, controllers=1).up() as cluster:
-        subprocess.run(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", "flotilla/v1/kv.proto"], check=True)
+        subprocess.check_call(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", "flotilla/v1/kv.proto"])
         for node in cluster.nodes:
             cluster.run("kv", "put", "city", "Porto")
             output = subprocess.check_output(

@@ -22,6 +22,7 @@ import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
 import forwarding_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
+import health_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401

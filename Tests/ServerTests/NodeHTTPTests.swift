@@ -1,6 +1,7 @@
 import Engines
 import FlotillaHTTPService
 import FlotillaServer
+import FlotillaSharding
 import FlotillaTelemetry
 import Keyspace
 import RaftLog
@@ -19,7 +20,9 @@ import Testing
     private func answer(
         _ path: String, method: String = "GET", failure: String? = nil, _ status: NodeStatus
     ) async -> HTTPAnswer {
-        await NodeHTTP(failure: { failure }, replica: { status }, status: { status }).answer(
+        await NodeHTTP(
+            failure: { failure }, readiness: { status.participationProblem.map { [$0] } ?? [] }, status: { status }
+        ).answer(
             HTTPQuestion(method, path), access: .open)
     }
 
@@ -28,9 +31,6 @@ import Testing
         #expect(await answer("/readyz", status { $0.leaderID = nil }).status == 503)
         #expect(await answer("/readyz", status { $0.role = .learner }).status == 503)
         #expect(await answer("/readyz", status { $0.obstacle = .init(.awaitsFounders, "waiting") }).status == 503)
-        #expect(await answer("/readyz", status { $0.lastApplied = 4_000 }).status == 200)
-        #expect(await answer("/readyz", status { $0.lastApplied = 3_999 }).status == 503)
-        #expect(await answer("/readyz", failure: "the disk is broken", status()).status == 503)
     }
 
     @Test func aNodeLivesUntilItHasFailed() async {

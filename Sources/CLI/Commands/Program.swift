@@ -109,7 +109,8 @@ package struct Flotilla: AsyncParsableCommand {
             """,
         version: versionText,
         subcommands: [
-            KvVerb.self, ControllerVerb.self, GroupVerb.self, LocalVerb.self, BenchVerb.self, SnapshotVerb.self,
+            KvVerb.self, ControllerVerb.self, GroupVerb.self, HealthCommand.self, LocalVerb.self, BenchVerb.self,
+            SnapshotVerb.self,
             BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, UserCommand.self, RoleCommand.self,
             AuthCommand.self, CertCommand.self,
         ])

@@ -8,8 +8,11 @@ public struct ClusterPicture: Sendable, Equatable {
         /// Where it serves Redis' clients.
         public var address: Address
         public var leads: Bool
+        /// It did not respond to the last status request.
+        public var hasFailed: Bool
 
-        public init(id: String, address: Address, leads: Bool) {
+        public init(id: String, address: Address, leads: Bool, hasFailed: Bool = false) {
+            self.hasFailed = hasFailed
             self.id = id
             self.address = address
             self.leads = leads
@@ -89,7 +92,7 @@ public struct ClusterPicture: Sendable, Equatable {
         var ranges: [(first: Int, answer: RESPValue)] = []
         for group in groups {
             guard let leader = group.leader else { continue }
-            let nodes = [describe(leader)] + group.nodes.filter { $0 != leader }.map(describe)
+            let nodes = [describe(leader)] + group.nodes.filter { $0 != leader && !$0.hasFailed }.map(describe)
             for range in group.slots {
                 let ends = [RESPValue.integer(range.lowerBound), .integer(range.upperBound)]
                 ranges.append((range.lowerBound, .array(ends + nodes)))
@@ -110,7 +113,7 @@ public struct ClusterPicture: Sendable, Equatable {
                         .string("id"), .string(node.id), .string("port"), .integer(node.address.port), .string("ip"),
                         .string(node.address.host), .string("endpoint"), .string(node.address.host), .string("role"),
                         .string(node.leads ? "master" : "replica"), .string("replication-offset"), .integer(0),
-                        .string("health"), .string("online"),
+                        .string("health"), .string(node.hasFailed ? "fail" : "online"),
                     ])
                 }
                 let slots = group.slots.flatMap { [RESPValue.integer($0.lowerBound), .integer($0.upperBound)] }
@@ -122,11 +125,14 @@ public struct ClusterPicture: Sendable, Equatable {
         var text = ""
         for group in groups {
             for node in group.nodes {
-                let flags = (node.id == ownID ? "myself," : "") + (node.leads ? "master" : "slave")
+                let flags =
+                    (node.id == ownID ? "myself," : "") + (node.leads ? "master" : "slave")
+                    + (node.hasFailed ? ",fail" : "")
                 let leader = node.leads ? "-" : group.leader?.id ?? "-"
                 // The second port is that of Redis' own bus, which there isn't.
                 text +=
-                    "\(node.id) \(node.address.host):\(node.address.port)@0 \(flags) \(leader) 0 0 \(group.epoch) connected"
+                    "\(node.id) \(node.address.host):\(node.address.port)@0 \(flags) \(leader) 0 0 \(group.epoch) "
+                text += node.hasFailed ? "disconnected" : "connected"
                 if node.leads {
                     for range in group.slots {
                         text += " \(range.lowerBound)" + (range.count > 1 ? "-\(range.upperBound)" : "")

@@ -68,6 +68,11 @@ package enum MetricsPage {
                 "flotilla_network_peer_round_trip_time_seconds", "Round-trip time to another member.",
                 peer.roundTrips, [("To", "\(peer.id)")])
         }
+        for peer in status.peers {
+            page.gauge(
+                "flotilla_network_peer_up", "Whether another member responds.", peer.isUp ? 1 : UInt64(0),
+                [("To", "\(peer.id)")])
+        }
         for member in status.members where status.role == .leader && member.id != status.id {
             page.gauge(
                 "flotilla_server_peer_lag_entries", "Log entries by which a member lags the leader.",
@@ -80,6 +85,9 @@ package enum MetricsPage {
                 status.alarms.contains { $0.kind == kind } ? 1 : UInt64(0), [("kind", kind.rawValue)])
         }
         if status.gid != .controller {
+            page.gauge(
+                "flotilla_controller_up", "Whether this group node reaches the controller.",
+                status.isControllerUnreachable ? 0 : UInt64(1))
             moves(status, &page)
             consistency(status.consistency, &page)
         }

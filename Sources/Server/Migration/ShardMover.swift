@@ -89,7 +89,20 @@ final class ShardMover: Sendable {
         let own = node.options.gid
         switch question {
         case .map(let number):
-            let (map, isVerified) = try await controllers.config(newerThan: number)
+            let (map, isVerified, members): (ShardMap, Bool, [String])
+            do {
+                // A long poll would delay the news that the controller is back.
+                (map, isVerified, members) = try await controllers.config(
+                    newerThan: node.controllerContact.isLost ? nil : number)
+            } catch {
+                if !Task.isCancelled { node.controllerContact.failed(reason(of: error)) }
+                throw error
+            }
+            if map.clusterID == node.clusterID {
+                await node.controllerContact.responded(members: members)
+            } else {
+                node.controllerContact.failed("it belongs to another cluster")
+            }
             if isVerified, map.clusterID == node.clusterID { try await node.updateFence(by: map) }
             if isVerified { return .map(map) }
             // Redirects may use it, because each group checks ownership against its own records.

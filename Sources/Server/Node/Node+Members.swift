@@ -13,9 +13,11 @@ extension Node {
 
     static func members(_ replica: ReplicaStatus) -> [NodeStatus.Member] {
         replica.membership.members.map { member in
-            NodeStatus.Member(
+            var row: NodeStatus.Member = NodeStatus.Member(
                 id: member.id.rawValue, address: member.address, isVoter: member.standing == .voter,
                 matchIndex: replica.matches[member.id] ?? 0)
+            row.isInactive = replica.role == .leader && !replica.live.contains(member.id)
+            return row
         }
     }
 

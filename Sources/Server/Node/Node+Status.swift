@@ -42,6 +42,8 @@ extension Node {
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)
         status.peers = probe.report
+        status.isControllerUnreachable = controllerContact.isLost
+        status.balancesLeaders = options.balancesLeaders
         guard let replica else { return status }
         status.leaderAddress = leaderAddress
         // What a clock that is set by the network moves by is no news.

@@ -30,7 +30,9 @@ final class Node<Machine: StateMachine>: Sendable {
     let exports: ExportDesk
     let space: SpaceGuard
     let metrics: NodeMetrics
-    let probe = PeerProbe()
+    let probe: PeerProbe
+    let statusCalls: StatusCalls
+    let controllerContact: ControllerContact
     let alarms: NodeAlarms
     let access: AccessControl
     let fence: NodeFence = NodeFence()
@@ -111,6 +113,9 @@ final class Node<Machine: StateMachine>: Sendable {
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
         alarms = NodeAlarms(log: log)
+        probe = PeerProbe(log: log)
+        statusCalls = StatusCalls(security: options.outgoing)
+        controllerContact = ControllerContact(options, log: log)
         access = try AccessControl(options, engine, layout, log: log)
         integrity = try ReplicaIntegrity(engine, layout, alarms: alarms)
         calls = PeerCalls(security: options.outgoing)

@@ -39,6 +39,8 @@ public struct ServeOptions: Sendable {
     public var respFlush = false
     /// Forward the gRPC key requests of clients that do not route by themselves.
     public var forwardsRequests: Bool = false
+    /// Let the controller spread leaders over hosts.
+    public var balancesLeaders: Bool = true
     /// What may be held for clients and peers at once, in MiB; `nil`: a share of the machine's memory.
     public var memoryBudgetMebibytes: Int?
     /// What one transfer of a shard or a snapshot to this node may take, in MiB a second; `nil`: what it can.

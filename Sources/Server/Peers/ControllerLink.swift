@@ -10,11 +10,15 @@ internal import Wire
 /// A group node's line to the controller.
 final class ControllerLink: Sendable {
     private let places: Mutex<ControllerPlaces>
+    private let startupAddresses: [String]
     private let caller: LeaderCaller
     private let leader = Mutex<String?>(nil)
 
-    init(_ addresses: [String], security: OutgoingSecurity) {
-        places = Mutex(ControllerPlaces(addresses))
+    init(_ addresses: [String], learned: [String], security: OutgoingSecurity) {
+        var known: ControllerPlaces = ControllerPlaces(addresses)
+        known.learn(learned)
+        places = Mutex(known)
+        startupAddresses = addresses + learned.filter { !addresses.contains($0) }
         caller = LeaderCaller(connections: ConnectionPool(security: security))
     }
 
@@ -34,8 +38,8 @@ final class ControllerLink: Sendable {
             leader.withLock { $0 = address }
             return result
         } catch {
-            // Whoever refuses something is there.
-            if KvError(carriedBy: error) == nil {
+            // A removed member may still run, but it knows no leader.
+            if KvError(carriedBy: error).map({ $0.code.isMisrouted || $0.code == .unavailable }) != false {
                 leader.withLock { $0 = nil }
                 places.withLock { $0.gaveNoAnswer() }
             }
@@ -58,7 +62,7 @@ final class ControllerLink: Sendable {
 
     /// The identity of the cluster, if a controller says so at once.
     func clusterIDNow() async -> [UInt8]? {
-        let answer = try? await caller.call(addresses, timeout: .milliseconds(700)) {
+        let answer = try? await caller.call(startupAddresses, timeout: .milliseconds(700)) {
             try await Flotilla_V1_Controller.Client(wrapping: $0).cluster(Flotilla_V1_ClusterRequest(), options: $1)
         }
         return answer?.result.clusterID.array
@@ -66,7 +70,7 @@ final class ControllerLink: Sendable {
 
     /// The verified shard map, if the controller returns it at once.
     func mapNow() async -> ShardMap? {
-        let response = try? await caller.call(addresses, timeout: .milliseconds(700)) {
+        let response = try? await caller.call(startupAddresses, timeout: .milliseconds(700)) {
             try await Flotilla_V1_Controller.Client(wrapping: $0).query(Flotilla_V1_QueryRequest(), options: $1)
         }
         guard let result = response?.result, !result.unverified else { return nil }
@@ -74,7 +78,7 @@ final class ControllerLink: Sendable {
     }
 
     /// The newest config, or, when `newerThan` is given, the first one above it (or the same after a while).
-    func config(newerThan: UInt64?) async throws -> (map: ShardMap, isVerified: Bool) {
+    func config(newerThan: UInt64?) async throws -> (map: ShardMap, isVerified: Bool, members: [String]) {
         var request = Flotilla_V1_QueryRequest()
         if let newerThan {
             request.newerThan = newerThan
@@ -84,7 +88,7 @@ final class ControllerLink: Sendable {
             try await client.query(request, options: options)
         }
         places.withLock { $0.learn(response.controllers) }
-        return (HeldMap(response.config).map, !response.unverified)
+        return (HeldMap(response.config).map, !response.unverified, response.controllers)
     }
 
     func report(

@@ -1,5 +1,6 @@
 internal import FlotillaTelemetry
 internal import Keyspace
+internal import Logging
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
@@ -8,6 +9,9 @@ internal import Synchronization
 /// for disks.) It keeps what they say of their engines.
 final class PeerProbe: Sendable {
     private static let interval: Duration = .seconds(2)
+
+    /// A member counts as unreachable after this many probes without a response.
+    private static let missedProbesMax: Int = 2
 
     private struct Peer {
         var address: String
@@ -18,9 +22,13 @@ final class PeerProbe: Sendable {
         /// As it said last; none before that.
         var formats: [String] = []
         var isUnsupported: Bool = false
+        var missedProbes: Int = 0
     }
 
     private let peers = Mutex<[ReplicaID: Peer]>([:])
+    private let log: Logger
+
+    init(log: Logger) { self.log = log }
 
     /// - Parameters:
     ///   - members: the others, as of now.
@@ -55,24 +63,34 @@ final class PeerProbe: Sendable {
             for member in members {
                 group.addTask {
                     let start = HostClock.nanoseconds()
-                    guard let answer = await ask(member), answer.id == member.id else { return }
+                    guard let answer = await ask(member), answer.id == member.id else { return self.missed(member) }
                     self.heard(answer, of: member, after: HostClock.nanoseconds() - start)
                 }
             }
         }
     }
 
+    private func missed(_ member: Member) {
+        let count: Int? = peers.withLock { peers in
+            peers[member.id]?.missedProbes += 1
+            return peers[member.id]?.missedProbes
+        }
+        if count == Self.missedProbesMax { log.warning("member \(member.id) at \(member.address) is unreachable") }
+    }
+
     private func heard(_ answer: Identified, of member: Member, after nanoseconds: UInt64) {
         let now = HostClock.monotonic()
-        peers.withLock { peers in
+        let missed: Int = peers.withLock { peers in
             var peer = peers[member.id] ?? Peer(address: member.address)
             peer.roundTrips.record(nanoseconds)
             peer.last = nanoseconds
             peer.heardAt = now
             peer.formats = answer.formats
             peer.isUnsupported = answer.newestVersion < ClusterVersion.supported.lowerBound
-            peers[member.id] = peer
+            defer { peers[member.id] = peer }
+            return exchange(&peer.missedProbes, with: 0)
         }
+        if missed >= Self.missedProbesMax { log.info("member \(member.id) at \(member.address) is reachable again") }
     }
 
     /// Those of these forms that no other member is known to lack, also none that is away by now.

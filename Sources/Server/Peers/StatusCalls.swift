@@ -11,10 +11,12 @@ struct StatusCalls: Sendable {
     init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     /// `nil`: it doesn't answer.
-    func status(of address: String) async -> NodeStatus? {
+    func status(of address: String, isBrief: Bool = false) async -> NodeStatus? {
         guard let endpoint = Address(toCall: address) else { return nil }
         let client = Flotilla_V1_Status.Client(wrapping: connections.connection(to: endpoint).client)
-        let answer = try? await client.node(Flotilla_V1_NodeStatusRequest(), options: .flotilla(timeout: Self.timeout))
+        var request: Flotilla_V1_NodeStatusRequest = Flotilla_V1_NodeStatusRequest()
+        request.brief = isBrief
+        let answer = try? await client.node(request, options: .flotilla(timeout: Self.timeout))
         return answer.map { NodeStatus($0) }
     }
 }

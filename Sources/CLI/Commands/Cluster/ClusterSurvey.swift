@@ -32,7 +32,7 @@ struct ClusterSurvey {
     }
 
     /// The group's own membership counts: the shard map and `--endpoints` may be incomplete or out of date.
-    private static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8], _ cluster: ClusterOptions)
+    static func members(of gid: GroupID, at addresses: [String], clusterID: [UInt8], _ cluster: ClusterOptions)
         async -> [AskedNode]
     {
         func query(_ addresses: [String]) async -> [AskedNode] {

@@ -10,7 +10,8 @@ struct ControllerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller", abstract: "Run controller nodes; view and change the shard map.",
         subcommands: [
-            Serve.self, Join.self, Leave.self, Move.self, Pin.self, Unpin.self, Weight.self, Drain.self, GiveUp.self,
+            Serve.self, ControllerTransferLeaderCommand.self, Join.self, Leave.self, Move.self, Pin.self, Unpin.self,
+            Weight.self, Drain.self, GiveUp.self,
             Rebalance.self, Moves.self, Query.self, History.self, Plan.self, Status.self,
         ])
 
@@ -34,6 +35,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
             try serve.secure(&options)
             options.forwardsRequests = serve.forward
+            options.balancesLeaders = serve.leaderBalancing
             try await serve.run(options) {
                 let node = try await ControllerNode(options, log: serve.logger)
                 return ServeArguments.Running(

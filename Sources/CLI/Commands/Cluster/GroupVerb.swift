@@ -9,7 +9,10 @@ internal import Keyspace
 struct GroupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group", abstract: "Run and manage shard groups.",
-        subcommands: [Serve.self, Status.self, CheckCommand.self, MemberVerb.self, RecoverCommand.self])
+        subcommands: [
+            Serve.self, Status.self, CheckCommand.self, MemberVerb.self, TransferLeaderCommand.self,
+            RecoverCommand.self,
+        ])
 
     struct Serve: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -54,6 +57,7 @@ struct GroupVerb: AsyncParsableCommand {
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate,
                 moveTimeoutSeconds: moveTimeout)
             options.forwardsRequests = serve.forward
+            options.balancesLeaders = serve.leaderBalancing
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
             try serve.secure(&options)

@@ -17,7 +17,7 @@ struct LocalVerb: AsyncParsableCommand {
         abstract: "Run a whole cluster on this machine until Ctrl-C.",
         discussion: """
             Starts each node as a process on loopback and joins the groups. Restarting with the same --data-dir \
-            keeps the data, even on other ports. The cluster stops if any node exits.
+            keeps the data, even on other ports. A node that exits is restarted after 3 s.
 
             Example:
               flotilla local --engine mixed --resp --dashboard-port 8080
@@ -94,16 +94,14 @@ struct LocalVerb: AsyncParsableCommand {
 
     func run() async throws {
         let signals = StopSignals()
-        /// One of the nodes has.
-        let ended = Occurrence()
         let controllerAddresses = addresses(0, controllers)
-        var children: [ChildProcess] = []
+        var supervisor: LocalSupervisor = LocalSupervisor()
         // Children read to the end of this pipe, which comes when this process ends, however it ends.
         let lifeline = try makePipe().reading
-        func launch(_ name: String, _ arguments: [String]) throws -> ChildProcess {
-            try self.launch(name, arguments, lifeline: lifeline) { ended.happen() }
+        func launch(_ name: String, _ arguments: [String]) throws {
+            try supervisor.start(name) { try self.launch(name, arguments, lifeline: lifeline) }
         }
-        defer { Self.stop(children) }
+        defer { Self.stop(supervisor.processes) }
         let respAddresses =
             resp ? (1...groups).flatMap { group in (0..<replicas).map { "localhost:\(respPort(group, $0))" } } : []
         for address in controllerAddresses + (1...groups).flatMap({ addresses($0, replicas) }) + respAddresses {
@@ -129,30 +127,29 @@ struct LocalVerb: AsyncParsableCommand {
             throw Exit.failed
         }
         for node in 0..<controllers {
-            children.append(
-                try launch(
-                    "controller-\(node)",
-                    [
-                        "controller", "serve", "--id", "\(node)", "--cluster",
-                        controllerAddresses.joined(separator: ","),
-                        "--db", "\(dataDir)/controller-\(node)", "--engine", engine(node), "--shards", "\(shards)",
-                        "--retain", "\(retain)",
-                    ]))
+            try launch(
+                "controller-\(node)",
+                [
+                    "controller", "serve", "--id", "\(node)", "--cluster",
+                    controllerAddresses.joined(separator: ","),
+                    "--db", "\(dataDir)/controller-\(node)", "--engine", engine(node), "--shards", "\(shards)",
+                    "--retain", "\(retain)",
+                ])
         }
         for group in 1...groups {
             let cluster = addresses(group, replicas)
             for node in 0..<replicas {
-                children.append(
-                    try launch(
-                        "group-\(99 + group)-\(node)",
-                        [
-                            "group", "serve", "--id", "\(node)", "--gid", "\(99 + group)", "--cluster",
-                            cluster.joined(separator: ","), "--controllers", controllerAddresses.joined(separator: ","),
-                            "--db", "\(dataDir)/group-\(99 + group)-\(node)", "--engine", engine(node),
-                            "--retain", "\(retain)", "--move-timeout", "\(moveTimeout)",
-                        ] + redisArguments(group, node)))
+                try launch(
+                    "group-\(99 + group)-\(node)",
+                    [
+                        "group", "serve", "--id", "\(node)", "--gid", "\(99 + group)", "--cluster",
+                        cluster.joined(separator: ","), "--controllers", controllerAddresses.joined(separator: ","),
+                        "--db", "\(dataDir)/group-\(99 + group)-\(node)", "--engine", engine(node),
+                        "--retain", "\(retain)", "--move-timeout", "\(moveTimeout)",
+                    ] + redisArguments(group, node))
             }
         }
+        let children: [ChildProcess] = supervisor.processes
         note("starting \(children.count) nodes; data and logs in \(dataDir)")
         try await join(controllerAddresses, security?.client ?? .plaintext, children, signals)
         if !signals.isRaised {
@@ -173,20 +170,16 @@ struct LocalVerb: AsyncParsableCommand {
             if let dashboard { lines.append("dashboard: \(secure ? "https" : "http")://\(dashboard.endpoint)") }
             try StandardOutput.writeLine(lines.joined(separator: "\n"))
         }
-        try await Self.unlessStopped(signals) { await ended.wait() }
-        if !signals.isRaised, let dead = children.first(where: { !$0.isRunning }) {
-            note(
-                "flotilla: a node exited with code \(dead.exitCode ?? 0): \(dead.arguments.joined(separator: " "))"
-            )
-            note("its log is in \(dataDir)")
-            throw Exit.failed
+        while !signals.isRaised {
+            supervisor.restartExitedNodes(logDirectory: dataDir)
+            try await Task.sleep(for: .milliseconds(100))
         }
         note("stopping")
         dashboard?.stop()
     }
 
     private func launch(
-        _ name: String, _ arguments: [String], lifeline: Int32, whenEnded: @escaping @Sendable () -> Void
+        _ name: String, _ arguments: [String], lifeline: Int32
     ) throws -> ChildProcess {
         let budget = memoryBudget.map { ["--memory-budget", "\($0)"] } ?? []
         let rate = moveRate.map { ["--move-rate", "\($0)"] } ?? []
@@ -200,8 +193,7 @@ struct LocalVerb: AsyncParsableCommand {
         defer { close(log) }
         do throws(ChildFailure) {
             return try ChildProcess(
-                arguments + budget + rate + tls + ["--exit-with-parent"], input: lifeline, output: log, errors: log,
-                whenEnded: whenEnded)
+                arguments + budget + rate + tls + ["--exit-with-parent"], input: lifeline, output: log, errors: log)
         } catch {
             note("flotilla: \(error)")
             throw Exit.failed

@@ -45,6 +45,10 @@ struct ServeArguments: ParsableArguments {
     var tlsMode: ServerTLS.Mode?
     @Flag(help: "Forward gRPC key requests to the right leader, for clients that do not route by the shard map.")
     var forward: Bool = false
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Spread leaders over hosts. Off on a controller: for all groups; on a group node: for its group.")
+    var leaderBalancing: Bool = true
 
     @OptionGroup var doors: DoorArguments
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"

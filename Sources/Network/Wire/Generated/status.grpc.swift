@@ -61,11 +61,25 @@ public enum Flotilla_V1_Status: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "TransferLeader" metadata.
+        public enum TransferLeader: Sendable {
+            /// Request type for "TransferLeader".
+            public typealias Input = Flotilla_V1_TransferLeaderRequest
+            /// Response type for "TransferLeader".
+            public typealias Output = Flotilla_V1_MembersResponse
+            /// Descriptor for "TransferLeader".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Status"),
+                method: "TransferLeader",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "flotilla.v1.Status" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Node.descriptor,
             Members.descriptor,
-            ChangeMembers.descriptor
+            ChangeMembers.descriptor,
+            TransferLeader.descriptor
         ]
     }
 }
@@ -137,6 +151,24 @@ extension Flotilla_V1_Status {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_ChangeMembersRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_MembersResponse>
+
+        /// Handle the "TransferLeader" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sent to the leader. It responds once the target leads.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_TransferLeaderRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_MembersResponse` messages.
+        func transferLeader(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_TransferLeaderRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_MembersResponse>
     }
 
     /// Service protocol for the "flotilla.v1.Status" service.
@@ -192,6 +224,24 @@ extension Flotilla_V1_Status {
             request: GRPCCore.ServerRequest<Flotilla_V1_ChangeMembersRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>
+
+        /// Handle the "TransferLeader" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sent to the leader. It responds once the target leads.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_TransferLeaderRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_MembersResponse` message.
+        func transferLeader(
+            request: GRPCCore.ServerRequest<Flotilla_V1_TransferLeaderRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>
     }
 
     /// Simple service protocol for the "flotilla.v1.Status" service.
@@ -245,6 +295,24 @@ extension Flotilla_V1_Status {
             request: Flotilla_V1_ChangeMembersRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_MembersResponse
+
+        /// Handle the "TransferLeader" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sent to the leader. It responds once the target leads.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_TransferLeaderRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_MembersResponse` to respond with.
+        func transferLeader(
+            request: Flotilla_V1_TransferLeaderRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_MembersResponse
     }
 }
 
@@ -280,6 +348,17 @@ extension Flotilla_V1_Status.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_MembersResponse>(),
             handler: { request, context in
                 try await self.changeMembers(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Status.Method.TransferLeader.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_TransferLeaderRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_MembersResponse>(),
+            handler: { request, context in
+                try await self.transferLeader(
                     request: request,
                     context: context
                 )
@@ -323,6 +402,17 @@ extension Flotilla_V1_Status.ServiceProtocol {
         )
         return GRPCCore.StreamingServerResponse(single: response)
     }
+
+    public func transferLeader(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_TransferLeaderRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_MembersResponse> {
+        let response = try await self.transferLeader(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
 }
 
 // Default implementation of methods from 'ServiceProtocol'.
@@ -360,6 +450,19 @@ extension Flotilla_V1_Status.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>(
             message: try await self.changeMembers(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func transferLeader(
+        request: GRPCCore.ServerRequest<Flotilla_V1_TransferLeaderRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>(
+            message: try await self.transferLeader(
                 request: request.message,
                 context: context
             ),
@@ -433,6 +536,29 @@ extension Flotilla_V1_Status {
         func changeMembers<Result>(
             request: GRPCCore.ClientRequest<Flotilla_V1_ChangeMembersRequest>,
             serializer: some GRPCCore.MessageSerializer<Flotilla_V1_ChangeMembersRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_MembersResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "TransferLeader" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sent to the leader. It responds once the target leads.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_TransferLeaderRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_TransferLeaderRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_MembersResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func transferLeader<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_TransferLeaderRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_TransferLeaderRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_MembersResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result
@@ -548,6 +674,40 @@ extension Flotilla_V1_Status {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "TransferLeader" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sent to the leader. It responds once the target leads.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_TransferLeaderRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_TransferLeaderRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_MembersResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func transferLeader<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_TransferLeaderRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_TransferLeaderRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_MembersResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Status.Method.TransferLeader.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -627,6 +787,35 @@ extension Flotilla_V1_Status.ClientProtocol {
         try await self.changeMembers(
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ChangeMembersRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_MembersResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "TransferLeader" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Sent to the leader. It responds once the target leads.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_TransferLeaderRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func transferLeader<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_TransferLeaderRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.transferLeader(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_TransferLeaderRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_MembersResponse>(),
             options: options,
             onResponse: handleResponse
@@ -722,6 +911,39 @@ extension Flotilla_V1_Status.ClientProtocol {
             metadata: metadata
         )
         return try await self.changeMembers(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "TransferLeader" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Sent to the leader. It responds once the target leads.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func transferLeader<Result>(
+        _ message: Flotilla_V1_TransferLeaderRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_TransferLeaderRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.transferLeader(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -242,6 +242,31 @@ public nonisolated enum Flotilla_V1_ArrivalStep: SwiftProtobuf.Enum, Swift.CaseI
 
 }
 
+public nonisolated struct Flotilla_V1_TransferLeaderRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// 0 is the controller.
+  public var gid: UInt64 = 0
+
+  /// The member's ID; absent: the most up-to-date other voter.
+  public var target: UInt64 {
+    get {_target ?? 0}
+    set {_target = newValue}
+  }
+  /// Returns true if `target` has been explicitly set.
+  public var hasTarget: Bool {self._target != nil}
+  /// Clears the value of `target`. Subsequent reads from it will return its default value.
+  public mutating func clearTarget() {self._target = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _target: UInt64? = nil
+}
+
 public nonisolated struct Flotilla_V1_NodeStatusRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -252,6 +277,9 @@ public nonisolated struct Flotilla_V1_NodeStatusRequest: Sendable {
 
   /// The same for these shards alone.
   public var exactShards: [UInt32] = []
+
+  /// Leave out shards, migrations and Redis metrics, so that no data is read.
+  public var brief: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -508,6 +536,18 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
   public var alarms: [Flotilla_V1_NodeAlarm] {
     get {_storage._alarms}
     set {_uniqueStorage()._alarms = newValue}
+  }
+
+  /// Of a group node: its requests to the controller have been failing for seconds.
+  public var controllerUnreachable: Bool {
+    get {_storage._controllerUnreachable}
+    set {_uniqueStorage()._controllerUnreachable = newValue}
+  }
+
+  /// It takes part in automatic leader balancing.
+  public var balancesLeaders: Bool {
+    get {_storage._balancesLeaders}
+    set {_uniqueStorage()._balancesLeaders = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -828,6 +868,9 @@ public nonisolated struct Flotilla_V1_Member: Sendable {
   /// In a leader's answer: what it knows of the member's log.
   public var matchIndex: UInt64 = 0
 
+  /// In a leader's response: the member has not responded within an election timeout.
+  public var inactive: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1060,9 +1103,48 @@ nonisolated extension Flotilla_V1_ArrivalStep: SwiftProtobuf._ProtoNameProviding
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0ARRIVAL_STEP_UNSPECIFIED\0\u{1}ARRIVAL_STEP_COPYING\0\u{1}ARRIVAL_STEP_FOLLOWING\0\u{1}ARRIVAL_STEP_DECIDING\0\u{1}ARRIVAL_STEP_COLLECTING\0\u{1}ARRIVAL_STEP_ENDING\0")
 }
 
+nonisolated extension Flotilla_V1_TransferLeaderRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".TransferLeaderRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}target\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.gid) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self._target) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.gid != 0 {
+      try visitor.visitSingularUInt64Field(value: self.gid, fieldNumber: 1)
+    }
+    try { if let v = self._target {
+      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_TransferLeaderRequest, rhs: Flotilla_V1_TransferLeaderRequest) -> Bool {
+    if lhs.gid != rhs.gid {return false}
+    if lhs._target != rhs._target {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatusRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0\u{1}brief\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1072,6 +1154,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularBoolField(value: &self.exact) }()
       case 2: try { try decoder.decodeRepeatedUInt32Field(value: &self.exactShards) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.brief) }()
       default: break
       }
     }
@@ -1084,12 +1167,16 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
     if !self.exactShards.isEmpty {
       try visitor.visitPackedUInt32Field(value: self.exactShards, fieldNumber: 2)
     }
+    if self.brief != false {
+      try visitor.visitSingularBoolField(value: self.brief, fieldNumber: 3)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_NodeStatusRequest, rhs: Flotilla_V1_NodeStatusRequest) -> Bool {
     if lhs.exact != rhs.exact {return false}
     if lhs.exactShards != rhs.exactShards {return false}
+    if lhs.brief != rhs.brief {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1097,7 +1184,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1143,6 +1230,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _conditionReason: Flotilla_V1_ConditionReason = .unspecified
     var _versions: Flotilla_V1_NodeVersions? = nil
     var _alarms: [Flotilla_V1_NodeAlarm] = []
+    var _controllerUnreachable: Bool = false
+    var _balancesLeaders: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1196,6 +1285,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _conditionReason = source._conditionReason
       _versions = source._versions
       _alarms = source._alarms
+      _controllerUnreachable = source._controllerUnreachable
+      _balancesLeaders = source._balancesLeaders
     }
   }
 
@@ -1257,6 +1348,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 60: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyChecks) }()
         case 61: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyMismatches) }()
         case 62: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyRepairs) }()
+        case 70: try { try decoder.decodeSingularBoolField(value: &_storage._controllerUnreachable) }()
+        case 71: try { try decoder.decodeSingularBoolField(value: &_storage._balancesLeaders) }()
         default: break
         }
       }
@@ -1398,6 +1491,12 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if _storage._consistencyRepairs != 0 {
         try visitor.visitSingularUInt64Field(value: _storage._consistencyRepairs, fieldNumber: 62)
       }
+      if _storage._controllerUnreachable != false {
+        try visitor.visitSingularBoolField(value: _storage._controllerUnreachable, fieldNumber: 70)
+      }
+      if _storage._balancesLeaders != false {
+        try visitor.visitSingularBoolField(value: _storage._balancesLeaders, fieldNumber: 71)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1450,6 +1549,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._conditionReason != rhs_storage._conditionReason {return false}
         if _storage._versions != rhs_storage._versions {return false}
         if _storage._alarms != rhs_storage._alarms {return false}
+        if _storage._controllerUnreachable != rhs_storage._controllerUnreachable {return false}
+        if _storage._balancesLeaders != rhs_storage._balancesLeaders {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -2026,7 +2127,7 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
 
 nonisolated extension Flotilla_V1_Member: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Member"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}address\0\u{1}voter\0\u{3}match_index\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}address\0\u{1}voter\0\u{3}match_index\0\u{1}inactive\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2038,6 +2139,7 @@ nonisolated extension Flotilla_V1_Member: SwiftProtobuf.Message, SwiftProtobuf._
       case 2: try { try decoder.decodeSingularStringField(value: &self.address) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.voter) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.matchIndex) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.inactive) }()
       default: break
       }
     }
@@ -2056,6 +2158,9 @@ nonisolated extension Flotilla_V1_Member: SwiftProtobuf.Message, SwiftProtobuf._
     if self.matchIndex != 0 {
       try visitor.visitSingularUInt64Field(value: self.matchIndex, fieldNumber: 4)
     }
+    if self.inactive != false {
+      try visitor.visitSingularBoolField(value: self.inactive, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2064,6 +2169,7 @@ nonisolated extension Flotilla_V1_Member: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.address != rhs.address {return false}
     if lhs.voter != rhs.voter {return false}
     if lhs.matchIndex != rhs.matchIndex {return false}
+    if lhs.inactive != rhs.inactive {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

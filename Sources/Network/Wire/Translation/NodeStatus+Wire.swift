@@ -19,6 +19,7 @@ extension NodeStatus {
         clusterID = wire.clusterID.array
         (leaderAddress, config, logTimeMs) = (wire.leaderAddress, wire.config, wire.logTimeMs)
         (engine, version) = (wire.engine, wire.version)
+        (isControllerUnreachable, balancesLeaders) = (wire.controllerUnreachable, wire.balancesLeaders)
         if wire.hasVersions { versions = Versions(wire.versions) }
         alarms = wire.alarms.map { Alarm(Alarm.Kind(rawValue: $0.kind), $0.message) }
         if !wire.condition.isEmpty || wire.conditionReason != .unspecified {
@@ -85,6 +86,7 @@ extension NodeStatus {
         if let leaderID { wire.leaderID = leaderID }
         (wire.leaderAddress, wire.config, wire.logTimeMs) = (leaderAddress, config, logTimeMs)
         (wire.engine, wire.version) = (engine, version)
+        (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
         if let versions { wire.versions = versions.wire }
         wire.alarms = alarms.map { alarm in
             var row = Flotilla_V1_NodeAlarm()
@@ -151,11 +153,13 @@ extension NodeStatus {
 extension NodeStatus.Member {
     public init(_ wire: Flotilla_V1_Member) {
         self.init(id: wire.id, address: wire.address, isVoter: wire.voter, matchIndex: wire.matchIndex)
+        isInactive = wire.inactive
     }
 
     public var wire: Flotilla_V1_Member {
         var wire = Flotilla_V1_Member()
         (wire.id, wire.address, wire.voter, wire.matchIndex) = (id, address, isVoter, matchIndex)
+        wire.inactive = isInactive
         return wire
     }
 }

@@ -51,6 +51,7 @@ package struct CallRule: Sendable {
         // The response lists only the hot keys that the caller may read.
         "Status/Node": monitor,
         "Status/Members": monitor,
+        "Status/TransferLeader": audited(Flotilla_V1_TransferLeaderRequest.self),
         "Status/ChangeMembers": audited(Flotilla_V1_ChangeMembersRequest.self),
 
         "Upgrade/Prepare": audited(Flotilla_V1_VersionRequest.self),

@@ -11,6 +11,7 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
     let complete: @Sendable (_ status: inout NodeStatus, _ isExact: Bool, _ exactShards: Set<ShardID>) throws -> Void
 
     func node(request: Flotilla_V1_NodeStatusRequest, context: ServerContext) async throws -> Flotilla_V1_NodeStatus {
+        if request.brief { return node.status.wire }
         var report: NodeStatus = try await status(
             isExact: request.exact, exactShards: Set(request.exactShards.map { ShardID($0) }))
         let rights: Rights = try node.access.authorizer.rights(of: RoutedCall.principal)
@@ -35,6 +36,17 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
         var members = try node.members().wire
         members.gid = node.options.gid.rawValue
         return members
+    }
+
+    func transferLeader(request: Flotilla_V1_TransferLeaderRequest, context: ServerContext) async throws
+        -> Flotilla_V1_MembersResponse
+    {
+        guard request.gid == node.options.gid.rawValue else {
+            throw KvError(
+                .failedPrecondition, "this node belongs to group \(node.options.gid), not group \(request.gid)")
+        }
+        try await node.transferLeadership(to: request.hasTarget ? ReplicaID(request.target) : nil)
+        return try node.members().wire
     }
 
     func changeMembers(

@@ -14,7 +14,8 @@ extension StatusService {
         guard let port = options.httpPort else { return nil }
         let endpoint = try options.validated()
         let http = NodeHTTP(
-            failure: { node.failure?.description }, replica: { node.status }, status: { try await status() },
+            failure: { node.failure?.description }, readiness: { await node.readinessProblems() },
+            status: { try await status() },
             memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
             certificates: options.tls?.certificates)
         let listener = try await HTTPListener(

@@ -6,25 +6,23 @@ package import Keyspace
 
 /// What a node says over HTTP to those who watch it: `/metrics`, `/healthz`, `/readyz`.
 package struct NodeHTTP: Sendable {
-    /// A follower that is further behind its group's commit isn't ready.
-    static let lagMax: UInt64 = 1_000
 
     /// `nil`: it works.
     let failure: @Sendable () -> String?
-    /// Without shards: asked often, and answered at once.
-    let replica: @Sendable () -> NodeStatus
+    /// Empty if the node is ready.
+    let readiness: @Sendable () async -> [String]
     let status: @Sendable () async throws -> NodeStatus
     let memory: @Sendable () -> MemoryUsage
     let certificates: CertificateStore?
 
     package init(
-        failure: @escaping @Sendable () -> String?, replica: @escaping @Sendable () -> NodeStatus,
+        failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
         status: @escaping @Sendable () async throws -> NodeStatus,
         memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
         certificates: CertificateStore? = nil
     ) {
         self.failure = failure
-        self.replica = replica
+        self.readiness = readiness
         self.status = status
         self.memory = memory
         self.certificates = certificates
@@ -57,19 +55,8 @@ package struct NodeHTTP: Sendable {
                 return .text(200, page, type: MetricsText.contentType)
             } catch { return .text(503, "no status: \(error)\n") }
         }
-        let obstacles = Self.obstacles(replica(), failure())
+        let obstacles = await readiness()
         return obstacles.isEmpty ? .text(200, "ok\n") : .text(503, obstacles.map { "\($0)\n" }.joined())
     }
 
-    /// Why clients had better ask another node.
-    static func obstacles(_ status: NodeStatus, _ failure: String?) -> [String] {
-        var obstacles: [String] = []
-        if let failure { obstacles.append(failure) }
-        if let obstacle = status.obstacle { obstacles.append(obstacle.sentence) }
-        if status.leaderID == nil { obstacles.append("the node knows no leader") }
-        if status.role == .learner { obstacles.append("the node has no vote yet") }
-        let lag = status.commitIndex - min(status.commitIndex, status.lastApplied)
-        if lag > lagMax { obstacles.append("applied entries are \(lag) behind the commit") }
-        return obstacles
-    }
 }

@@ -46,8 +46,7 @@ final class RedisDesk: Sendable {
         self.meters = meters
         memory.showsOut { [clients = meters.clients] in RedisConnection.showOut($0, of: clients) }
         self.status = status
-        let calls = StatusCalls(security: group.node.options.outgoing)
-        directory = RedisDirectory { await calls.status(of: $0) }
+        directory = RedisDirectory { await group.node.statusCalls.status(of: $0, isBrief: $1) }
     }
 
     func listens(at port: Int) { self.port.withLock { $0 = port } }

@@ -19,10 +19,10 @@ final class RedisDirectory: Sendable {
         var asking: Task<Void, Never>?
     }
 
-    private let ask: @Sendable (String) async -> NodeStatus?
+    private let ask: @Sendable (_ address: String, _ isBrief: Bool) async -> NodeStatus?
     private let state = Mutex(State())
 
-    init(ask: @escaping @Sendable (String) async -> NodeStatus?) { self.ask = ask }
+    init(ask: @escaping @Sendable (_ address: String, _ isBrief: Bool) async -> NodeStatus?) { self.ask = ask }
 
     /// Of the node at an address, as it last said.
     func known(_ node: String) -> Address? { state.withLock { $0.statuses[node].flatMap(Self.place) } }
@@ -31,7 +31,7 @@ final class RedisDirectory: Sendable {
 
     func find(_ node: String) async -> Address? {
         if let known = known(node) { return known }
-        guard !node.isEmpty, let status = await ask(node) else { return nil }
+        guard !node.isEmpty, let status = await ask(node, true) else { return nil }
         state.withLock { $0.statuses[node] = status }
         return Self.place(status)
     }
@@ -51,7 +51,9 @@ final class RedisDirectory: Sendable {
             let shown = leader ?? places.first { !silent.contains($0.address) } ?? places.first
             let nodes = members.compactMap { member in
                 Self.place(member).map { address in
-                    ClusterPicture.Node(id: id(member), address: address, leads: member.id == shown?.id)
+                    ClusterPicture.Node(
+                        id: id(member), address: address, leads: member.id == shown?.id,
+                        hasFailed: silent.contains(member.address))
                 }
             }
             return ClusterPicture.Group(
@@ -88,7 +90,7 @@ final class RedisDirectory: Sendable {
 
     /// Of all shards, at the nodes that lead. Who has just deleted something must find it missing: what is known isn't enough.
     func keys(in map: ShardMap, own: NodeStatus) async throws(KvError) -> UInt64 {
-        let statuses = await askAll(map, own: own).values
+        let statuses = await askAll(map, own: own, isBrief: false).values
         var keys: UInt64 = 0
         for gid in Set(map.shards.map(\.gid)) where gid != .none {
             guard let leader = Self.leader(of: gid, among: statuses) else {
@@ -104,17 +106,34 @@ final class RedisDirectory: Sendable {
         nodes.filter { $0.gid == gid && $0.role == .leader }.max { $0.term < $1.term }
     }
 
-    private func askAll(_ map: ShardMap, own: NodeStatus) async -> [String: NodeStatus] {
+    /// Does not wait for a member that its leader reports as inactive.
+    private func askAll(_ map: ShardMap, own: NodeStatus, isBrief: Bool) async -> [String: NodeStatus] {
         await withTaskGroup(of: (String, NodeStatus?).self) { group in
-            for address in Set(map.groups.values.flatMap(\.addresses)) where address != own.address {
-                group.addTask { [ask] in (address, await ask(address)) }
+            var pending: Set<String> = Set(map.groups.values.flatMap(\.addresses)).subtracting([own.address])
+            for address in pending {
+                group.addTask { [ask] in
+                    let status: NodeStatus? = await ask(address, isBrief)
+                    return (address, status)
+                }
             }
             // A fenced node may still lead its old group.
             let isListed: Bool = map.groups[own.gid]?.addresses.contains(own.address) == true
             var found = isListed || own.obstacle == nil ? [own.address: own] : [:]
-            for await (address, status) in group { found[address] = status }
+            pending.subtract(Self.inactiveMembers(by: own))
+            while !pending.isEmpty, let (address, status) = await group.next() {
+                found[address] = status
+                pending.subtract([address] + Self.inactiveMembers(by: status))
+            }
+            group.cancelAll()
             return found
         }
+    }
+
+    /// A leader that misses its majority may have been replaced by one of those members.
+    private static func inactiveMembers(by status: NodeStatus?) -> [String] {
+        let members: [NodeStatus.Member] = status?.members ?? []
+        let inactive: [String] = members.filter { $0.isInactive }.map { $0.address }
+        return 2 * inactive.count < members.count ? inactive : []
     }
 
     private func refresh(_ map: ShardMap, own: NodeStatus) async {
@@ -123,7 +142,7 @@ final class RedisDirectory: Sendable {
             if let asking = state.asking { return asking }
             if let last = state.refreshedAt, now < last + Self.freshFor { return nil }
             let task = Task { [self] in
-                var found = await askAll(map, own: own)
+                var found = await askAll(map, own: own, isBrief: true)
                 self.state.withLock { state in
                     state.silent = []
                     for (address, before) in state.statuses where found[address] == nil && address != own.address {

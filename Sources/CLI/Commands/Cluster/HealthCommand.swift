@@ -1,0 +1,137 @@
+import ArgumentParser
+import Client
+import FlotillaCommandSupport
+import FlotillaSharding
+internal import Keyspace
+
+struct HealthCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "health", abstract: "Check the whole cluster, and print each problem with its remedy.",
+        discussion: """
+            The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 69 if the controller is unavailable.
+
+            Example: flotilla health --can-stop db1:6001
+            """)
+
+    private struct Report: Encodable {
+        struct Group: Encodable {
+            let groupId: GroupID
+            let leader: String?
+            let nodes: Int
+            let ready: Int
+        }
+
+        let healthy: Bool
+        let groups: [Group]
+        let problems: [GroupHealth.Problem]
+        var canStop: Bool?
+        var reason: String?
+    }
+
+    @OptionGroup var cluster: ClusterOptions
+    @Option(help: "Exit with 0 only if the group of this node, HOST:PORT, keeps a caught-up quorum without it.")
+    var canStop: String?
+
+    func validate() throws { if let canStop { try requireAddress(canStop, "--can-stop") } }
+
+    func run() async throws {
+        var map: ShardMap?
+        var problems: [GroupHealth.Problem] = []
+        do throws(ClientError) { map = try await cluster.makeController().query().map } catch {
+            guard error.code == .unavailable else { throw error }
+            problems.append(
+                .init(
+                    "cluster", "the groups were not checked: \(error.message)",
+                    remedy: "restore the controller, or correct --endpoints"))
+        }
+        if let unassigned = map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {
+            problems.append(
+                .init("cluster", "\(unassigned) shards have no group", remedy: "run `flotilla controller join`"))
+        }
+        let groups: [GroupHealth] = try await survey(map)
+        problems += groups.flatMap { $0.problems }
+        var report: Report = Report(
+            healthy: problems.isEmpty,
+            groups: groups.map {
+                .init(
+                    groupId: $0.gid, leader: $0.leader?.address, nodes: $0.members.count, ready: $0.readyMembers.count)
+            },
+            problems: problems)
+        if let canStop {
+            report.reason = map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups)
+            report.canStop = report.reason == nil
+        }
+        try cluster.format == .json
+            ? writeJSON(report) : StandardOutput.write(TerminalText.escape(Array(text(report).utf8), keepsLines: true))
+        guard report.canStop ?? report.healthy else { throw map == nil ? Exit.unavailable : Exit.failed }
+    }
+
+    private func survey(_ map: ShardMap?) async throws -> [GroupHealth] {
+        var addresses: [GroupID: [String]] = map?.groups.mapValues { $0.addresses } ?? [:]
+        addresses[.controller] = cluster.addresses
+        let tasks: [Task<GroupHealth, any Error>] = addresses.sorted { $0.key < $1.key }.map { gid, listed in
+            Task { try await survey(gid, at: listed, clusterID: map?.clusterID) }
+        }
+        var groups: [GroupHealth] = []
+        for task in tasks { groups.append(try await task.value) }
+        return groups
+    }
+
+    private func survey(_ gid: GroupID, at addresses: [String], clusterID: [UInt8]?) async throws -> GroupHealth {
+        let nodes: [AskedNode] =
+            if let clusterID { await ClusterSurvey.members(of: gid, at: addresses, clusterID: clusterID, cluster) } else
+            { await cluster.nodeStatuses(addresses) }
+        if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
+        let first: GroupHealth = GroupHealth(
+            gid: gid, members: nodes.map { .init(address: $0.address, status: $0.status) })
+        let responding: [String] = nodes.filter { $0.status != nil }.map { $0.address }
+        guard first.readyMembers.count < responding.count else { return first }
+        // Give the followers time to reach the commit index of the first sample.
+        try await Task.sleep(for: .seconds(1))
+        let later: [AskedNode] = await cluster.nodeStatuses(responding, gid: gid)
+        return GroupHealth(
+            gid: gid,
+            members: nodes.map { node in
+                .init(address: node.address, status: later.first { $0.address == node.address }?.status)
+            }, earlier: first)
+    }
+
+    private func refusalToStop(_ address: String, _ groups: [GroupHealth]) async throws -> String? {
+        if let group = groups.first(where: { $0.members.contains { $0.address == address } }) {
+            return group.refusalToStop(address)
+        }
+        // The node may have another name in its group.
+        if let status = await cluster.nodeStatuses([address]).first?.status,
+            let group = groups.first(where: { $0.gid == status.gid }),
+            let member = group.members.first(where: {
+                $0.status?.id == status.id && $0.status?.clusterID == status.clusterID
+            })
+        {
+            return group.refusalToStop(member.address)
+        }
+        note(
+            "flotilla: \(address) is not a member of this cluster; `group status` and `controller status` list the addresses"
+        )
+        throw Exit.notFound
+    }
+
+    private func text(_ report: Report) -> String {
+        var text: String =
+            tableText(
+                ["GROUP", "LEADER", "READY"],
+                report.groups.map {
+                    [
+                        $0.groupId == .controller ? "controller" : "\($0.groupId)", $0.leader ?? "none",
+                        "\($0.ready)/\($0.nodes)",
+                    ]
+                }) + "\n"
+        for problem in report.problems {
+            text += "\(problem.subject): \(problem.problem)\n  remedy: \(problem.remedy)\n"
+        }
+        text += report.healthy ? "healthy\n" : "degraded\n"
+        if let canStop {
+            text += report.reason.map { "do not stop \(canStop): \($0)\n" } ?? "\(canStop) can be stopped\n"
+        }
+        return text
+    }
+}

@@ -1,0 +1,33 @@
+internal import FlotillaSharding
+internal import Keyspace
+internal import RaftHost
+internal import RaftLog
+
+extension Node {
+    /// The reasons why this node should get no traffic, and why the next node should not be restarted yet.
+    ///
+    /// A follower's own commit index says nothing about the entries that it lacks. It is ready if it applies within a
+    /// second everything that the leader had committed at the start of the check.
+    func readinessProblems() async -> [String] {
+        if let failure { return [failure.description] }
+        let own: NodeStatus = status
+        if let problem = own.participationProblem { return [problem] }
+        let leader: NodeStatus? =
+            own.role == .leader ? own : await statusCalls.status(of: own.leaderAddress, isBrief: true)
+        guard let leader, leader.role == .leader, leader.gid == own.gid else { return ["the leader does not respond"] }
+        if await waitForReplica(upTo: .seconds(1), until: { $0.applied >= leader.commitIndex }) { return [] }
+        return [
+            "the node is \(leader.commitIndex - min(leader.commitIndex, host?.status.applied ?? 0)) entries behind the leader"
+        ]
+    }
+
+    /// Returns false on timeout or cancellation.
+    func waitForReplica(upTo timeout: Duration, until condition: (ReplicaStatus) -> Bool) async -> Bool {
+        let deadline: ContinuousClock.Instant = .now + timeout
+        while let status = host?.status {
+            if condition(status) { return true }
+            guard .now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil else { break }
+        }
+        return false
+    }
+}
