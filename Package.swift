@@ -425,9 +425,12 @@ if !coreOnly {
         .target(
             name: "FlotillaBench", dependencies: ["Client", "Keyspace", histogram], path: "Sources/Bench/Cluster",
             swiftSettings: settings),
+        .systemLibrary(
+            name: "FlotillaCYAML", path: "Sources/CLI/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
         .target(
             name: "FlotillaCommands",
             dependencies: [
+                "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect",

@@ -22,7 +22,7 @@ final class SessionStream: StreamSpeaker {
     }
 
     private struct State {
-        var window = SessionWindow<Waiter>()
+        var window = SessionWindow<Waiter>(isConnecting: true)
         var alarm: Task<Void, Never>?
         /// Taken from the outbox, and how many of them have gone into frames.
         var queued: [KvRequest] = []
@@ -109,7 +109,12 @@ final class SessionStream: StreamSpeaker {
 
     // MARK: - The stream
 
-    func begin(_ bell: StreamBell) { state.withLock { $0.bell = bell } }
+    func begin(_ bell: StreamBell) {
+        state.withLock { state in
+            state.bell = bell
+            state.window.connected(now: ClientClock.now)
+        }
+    }
 
     func receive(_ message: UnsafeRawBufferPointer) throws {
         let responses = try KvFrames.responses(in: message)

@@ -47,7 +47,8 @@ public final class ControllerNode: Sendable {
                 controller, AuthService(node: node, editor: controller.policyEditor),
                 status, KvService(handler: pipeline),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
-            ], connectionsMax: descriptors.grpc, memory: memory)
+            ], connectionsMax: descriptors.grpc, memory: memory,
+            isReady: { await node.readinessProblems().isEmpty })
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
             throw error
@@ -82,5 +83,6 @@ public final class ControllerNode: Sendable {
         forwarder.close()
         let listener = listener
         await node.stop(closesConnections ? { await listener.stop() } : nil)
+        await listener.sendGoAway()
     }
 }

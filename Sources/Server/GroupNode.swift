@@ -57,7 +57,8 @@ public final class GroupNode: Sendable {
                 KvService(handler: pipeline),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
                 AuthService(node: node, editor: nil),
-            ], connectionsMax: descriptors.grpc, memory: memory)
+            ], connectionsMax: descriptors.grpc, memory: memory,
+            isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
             if let meters {
@@ -134,5 +135,6 @@ public final class GroupNode: Sendable {
         redis?.stop()
         let listener = listener
         await node.stop(closesConnections ? { await listener.stop() } : nil)
+        await listener.sendGoAway()
     }
 }

@@ -97,7 +97,7 @@ class AuthCluster(Cluster):
 
     def call(self, identity, node, method, request=b"", login=None):
         """Returns the status code's name, and the response or the error message."""
-        call = self.channel(identity, node).unary_stream(f"/flotilla.v1.{method}")
+        call = self.channel(identity, node).unary_stream(method if "." in method else f"/flotilla.v1.{method}")
         try:
             return "OK", b"".join(call(request, timeout=30, wait_for_ready=True, metadata=login and [("authorization", login)]))
         except grpc.RpcError as error:

@@ -79,6 +79,14 @@ def results(cluster, identity):
         for method in re.findall(r"^ +rpc (\w+)", path.read_text(), re.M):
             allowed = next((who for who, names in RPCS if method in names.split()), NODE)
             yield method, allowed, cluster.call(identity, controller if service == "Controller" else node, f"{service}/{method}")[0]
+    # The malformed request ends a stream that was allowed.
+    for allowed, method in [
+        (ANYONE, "health.v1.Health/Check"),
+        (ANYONE, "health.v1.Health/Watch"),
+        (USER, "reflection.v1.ServerReflection/ServerReflectionInfo"),
+        (USER, "reflection.v1alpha.ServerReflection/ServerReflectionInfo"),
+    ]:
+        yield method, allowed, cluster.call(identity, node, f"/grpc.{method}", b"\xff")[0]
     for allowed, export in [(ADMIN, {"copy": {}}), (NODE, {"shard": {}}), (NODE, {"repair": {}})]:
         yield export, allowed, cluster.call(identity, node, "Peer/OpenExport", peer_pb2.OpenExportRequest(**export).SerializeToString())[0]
     for allowed, requests in KV:

@@ -184,7 +184,8 @@ def route_output(server: str, port: int, route: str) -> Iterator[str]:
         elif target == "/metrics":
             text = response.read().decode()
             for name, kind in re.findall(r"^# TYPE (\w+) (\w+)", text, re.M):
-                yield f"metric {name} type {kind}"
+                # Prometheus stores and queries both alike.
+                yield f"metric {name} type {'gauge' if kind == 'untyped' else kind}"
             for name, labels in re.findall(r"^(\w+)\{(.*)\}", text, re.M):
                 yield from (f"metric {name} label {label}" for label in re.findall(r'(\w+)="', labels))
 

@@ -4,7 +4,9 @@ import Engines
 import FlotillaCommandSupport
 import FlotillaServer
 import FlotillaTLS
+import FoundationEssentials
 import Glibc
+import Logging
 
 /// One program under several names: `flotilla` with its verbs, and eRaft's programs, which are links to it.
 package enum Program {
@@ -30,6 +32,7 @@ package enum Program {
     private static func run(_ words: [String]) async -> Int32 {
         let name = (words.first ?? "flotilla").split(separator: "/").last.map(String.init) ?? "flotilla"
         var arguments = Array(words.dropFirst())
+        var config: ServerConfig?
         do {
             if let program = SeedProgram(rawValue: name) {
                 let translated: [String]?
@@ -43,7 +46,9 @@ package enum Program {
                 }
                 arguments = translated
             }
-            var command = try await Flotilla.asyncParseAsRoot(arguments)
+            config = try ServerConfig(arguments, environment: ProcessInfo.processInfo.environment)
+            var command = try await Flotilla.asyncParseAsRoot(config?.arguments ?? arguments)
+            if let config, arguments.contains("--check-config") { try StandardOutput.write(config.summary) }
             FlotillaClient.prepareProcess(forNode: command is GroupVerb.Serve || command is ControllerVerb.Serve)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
@@ -52,15 +57,20 @@ package enum Program {
             }
             return 0
         } catch {
-            return end(error, arguments)
+            let code: Int32 = end(error, arguments)
+            for origin in config?.origins(ofFlagsIn: Flotilla.message(for: error)) ?? [] { note(origin) }
+            return code
         }
     }
 
     /// What a command that was thrown out of says, and its exit code (docs/reference/exit-codes.md).
     private static func end(_ error: any Error, _ arguments: [String]) -> Int32 {
         switch error {
-        case is OutputFailure, is InputFailure, is TLSError:
+        case is ConfigError:
             note("flotilla: \(error)")
+            return Exit.usage.rawValue
+        case is OutputFailure, is InputFailure, is TLSError:
+            ServerLog.report("\(error)")
             return Exit.failed.rawValue
         case let error as ClientError:
             note("flotilla: \(error.message)")

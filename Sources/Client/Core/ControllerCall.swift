@@ -55,6 +55,8 @@ package struct ControllerCall: Sendable {
     /// An attempt that can't last so long would only cover what was heard before with its own silence.
     private static let attemptMinUsual: Duration = .milliseconds(250)
     private let attemptMin: Duration
+    /// Leaves time for another node, also with a short timeout.
+    private let firstTrial: Duration
 
     /// - Parameters:
     ///   - endpoints: HOST:PORT of the controller's nodes.
@@ -68,6 +70,7 @@ package struct ControllerCall: Sendable {
         end = now + within
         joinDeadline = waitsForNodes ? end : nil
         attemptMin = min(Self.attemptMinUsual, within / 4)
+        firstTrial = min(Self.patienceFirst, max(ClientState.mapPatience, within / 2))
         // Time for each, also when the first ones never answer.
         let share = min(Self.patienceMax, max(Self.patienceMin, within / max(1, endpoints.count)))
         // The controller probes joining nodes for up to 2.7 s before it responds.
@@ -159,7 +162,7 @@ package struct ControllerCall: Sendable {
         }
         asked = address
         let isTrial = !changes && !state.isProven && endpoints.count > 1
-        let patience = isTrial ? min(patience, Self.patienceFirst * (1 << min(chase.rounds, 4))) : patience
+        let patience = isTrial ? min(patience, firstTrial * (1 << min(chase.rounds, 4))) : patience
         isCutShort = end - now < patience
         return .ask(address: address, patience: min(patience, end - now))
     }

@@ -52,7 +52,20 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
     /// The stream has ended: nothing is sent or answered any more.
     @usableFromInline package private(set) var isBroken = false
 
-    package init() {}
+    @usableFromInline var isConnecting: Bool
+
+    /// - Parameter isConnecting: requests wait only briefly until `connected` is called.
+    package init(isConnecting: Bool = false) { self.isConnecting = isConnecting }
+
+    /// The node has completed the handshake. Waiting requests get their full patience from now.
+    package mutating func connected(now: Duration) { (isConnecting, heardAt) = (false, now) }
+
+    /// A powered-off host must leave time for the other nodes. The connection attempt continues, so a slow node is
+    /// reached in a later round.
+    @usableFromInline
+    static func connectWait(_ patience: Patience, now: Duration) -> Duration {
+        min(patience.silence, .milliseconds(500), max(.milliseconds(50), (patience.end - now) / 6))
+    }
 
     /// Takes a request; `nil` once broken: it was not sent.
     @inlinable
@@ -61,7 +74,8 @@ package struct SessionWindow<Waiter: Sendable>: Sendable {
         let id = nextID
         nextID += 1
         invariant(waiting[id] == nil, "request \(id) of a session waits already")
-        let deadline = min(now + patience.silence, patience.end)
+        let wait: Duration = isConnecting ? Self.connectWait(patience, now: now) : patience.silence
+        let deadline = min(now + wait, patience.end)
         waiting[id] = Waiting(waiter, deadline: deadline, patience)
         if let alarm, alarm <= deadline { return Ticket(id: id, alarm: nil) }
         alarm = deadline

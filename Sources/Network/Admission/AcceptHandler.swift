@@ -63,6 +63,9 @@ extension ConnectionGate {
                     try channel.pipeline.syncOperations.addHandler(AcceptHandler(gate: self))
                 }.flatMap { initializer(channel) }
             }
-            .bind(host: host, port: port, childChannelInitializer: connection)
+            // getaddrinfo refuses an IPv6 literal on a host whose only IPv6 address is loopback.
+            .bind(
+                to: (try? SocketAddress(ipAddress: host, port: port))
+                    ?? SocketAddress.makeAddressResolvingHost(host, port: port), childChannelInitializer: connection)
     }
 }

@@ -77,6 +77,8 @@ public final class ConnectionGate: Sendable {
         if let channel { channel.eventLoop.execute { channel.close(promise: nil) } }
     }
 
+    package var channels: [any Channel] { state.withLock { Array($0.channels.values) } }
+
     /// Closes all connections.
     public func close() { for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) } }
 

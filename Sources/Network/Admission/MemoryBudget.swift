@@ -45,9 +45,7 @@ public final class MemoryBudget: Sendable {
     /// What the machine has, or the container.
     private static var machineBytes: Int {
         let machine = Int(clamping: ProcessInfo.processInfo.physicalMemory)
-        // "max" if there is no bound.
-        let container = try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8)
-        let bound = (container?.split(separator: "\n").first).flatMap { Int($0) }
+        let bound: Int? = CgroupMemory.limit { try? String(contentsOfFile: $0, encoding: .utf8) }
         return min(machine, bound ?? machine)
     }
 }

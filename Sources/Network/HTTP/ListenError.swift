@@ -1,5 +1,6 @@
 import Glibc
 public import Keyspace
+import NIOCore
 
 /// Why a server can't listen; the sentence names the address and the remedy.
 public struct ListenError: Error, CustomStringConvertible, Sendable {
@@ -9,22 +10,21 @@ public struct ListenError: Error, CustomStringConvertible, Sendable {
 }
 
 extension Address {
+    /// Whether the host is an IPv4 or IPv6 address, or `localhost`.
+    package var isIPAddress: Bool { isIPv4 || (try? SocketAddress(ipAddress: host, port: 0)) != nil }
+
     /// Finds out whether a server could listen here, and if not, why.
     public func checkIsFree() throws(ListenError) {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        guard (0...65_535).contains(port), let address = try? SocketAddress(ipAddress: numericHost, port: port) else {
+            return
+        }
+        let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
         var yes: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = UInt16(truncatingIfNeeded: port).bigEndian
-        guard inet_pton(AF_INET, numericHost, &address.sin_addr) == 1 else { return }
-        let failed = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) != 0
-                    || listen(descriptor, 1) != 0
-            }
+        let failed: Bool = address.withSockAddr {
+            bind(descriptor, $0, socklen_t($1)) != 0 || listen(descriptor, 1) != 0
         }
         guard failed else { return }
         let reason =

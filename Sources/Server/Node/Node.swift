@@ -288,6 +288,8 @@ final class Node<Machine: StateMachine>: Sendable {
     private func run() throws(EngineError) {
         var configuration = ReplicaHost<Machine>.Configuration(staging: directory.staging)
         configuration.driver.retainedEntries = options.retainedEntries
+        configuration.driver.core.heartbeatInterval = Milliseconds(options.heartbeatInterval)
+        configuration.driver.core.electionTimeout = Milliseconds(options.electionTimeout)
         configuration.driver.core.isThrifty = !options.isController
         if !options.isController {
             configuration.driver.timing = { [cachedVersion] payload, time in

@@ -1,5 +1,6 @@
 public import Engines
 internal import FlotillaAdmission
+internal import FlotillaHTTPService
 internal import FlotillaSharding
 package import FlotillaTLS
 public import Keyspace
@@ -31,6 +32,8 @@ public struct ServeOptions: Sendable {
     public var httpPort: Int?
     /// Where to serve Redis' clients, on the address of `listen`; 0: the system chooses; `nil`: nowhere (groups only).
     public var respPort: Int?
+    /// The address in redirects and `CLUSTER` replies; `nil`: the node's host and `respPort`.
+    package var respAdvertised: Address?
     /// What Redis' clients must say; `nil`: nothing.
     public var respPassword: [UInt8]?
     /// Answer Redis' clients for the keys of all groups.
@@ -51,7 +54,12 @@ public struct ServeOptions: Sendable {
     public var checkIntervalSeconds: Int = Self.checkIntervalDefault
     /// The average rate at which a background check reads, in MiB per second (groups only).
     public var checkRateMebibytes: Int = Self.checkRateDefault
+    /// In milliseconds.
+    package var heartbeatInterval: Int = Self.heartbeatIntervalDefault
+    package var electionTimeout: Int = Self.electionTimeoutDefault
 
+    package static let heartbeatIntervalDefault: Int = Int(RaftCore.Configuration().heartbeatInterval)
+    package static let electionTimeoutDefault: Int = Int(RaftCore.Configuration().electionTimeout)
     public static let checkIntervalDefault: Int = 60
     public static let checkRateDefault: Int = 4
 
@@ -165,9 +173,9 @@ extension ServeOptions {
         guard let endpoint = Address(text) else {
             throw ServeError("\"\(text)\" is not an address to listen on; give HOST:PORT", exitCode: 64)
         }
-        guard endpoint.isIPv4 else {
+        guard endpoint.isIPAddress else {
             throw ServeError(
-                "\"\(endpoint.host)\" is a name, not an IPv4 address to bind to; give --listen IP:PORT",
+                "\"\(endpoint.host)\" is a name, not an IP address to bind to; give --listen IP:PORT",
                 exitCode: 64)
         }
         return endpoint

@@ -16,7 +16,8 @@ public struct MetricsText: Sendable {
     }
 
     public mutating func gauge(_ name: String, _ help: String, _ value: UInt64, _ labels: Labels = []) {
-        head(name, help, "gauge")
+        // Prometheus reserves this suffix for counters, and stores an untyped metric like a gauge.
+        head(name, help, name.hasSuffix("_total") ? "untyped" : "gauge")
         sample(name, labels, "\(value)")
     }
 

@@ -33,7 +33,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 engine: serve.engine, listen: serve.listen, shardCount: shards, retainedEntries: serve.retain,
                 httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
-            try serve.secure(&options)
+            try serve.complete(&options)
             options.forwardsRequests = serve.forward
             options.balancesLeaders = serve.leaderBalancing
             try await serve.run(options) {

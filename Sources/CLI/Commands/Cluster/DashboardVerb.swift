@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaDashboard
+import FlotillaHTTPService
 import FlotillaServer
 import FlotillaTLS
 internal import Glibc
@@ -32,6 +33,8 @@ struct DashboardVerb: AsyncParsableCommand {
         .seconds(5))
     @OptionGroup var actions: DashboardActions
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
+    @Option(help: "The format of log lines.") var logFormat: ServerLog.Format = .text
+    @OptionGroup var file: ConfigOptions
 
     func validate() throws {
         if Logger.Level(rawValue: logLevel) == nil {
@@ -39,7 +42,7 @@ struct DashboardVerb: AsyncParsableCommand {
                 "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
         }
         try require("--port", port, in: ArgumentLimits.port)
-        if !Address(host: listen, port: port).isIPv4 {
+        if !Address(host: listen, port: port).isIPAddress {
             throw ValidationError("--listen takes an IP address, not \"\(listen)\".")
         }
         _ = try controllerAddresses(controllers, "--controllers")
@@ -49,6 +52,7 @@ struct DashboardVerb: AsyncParsableCommand {
     }
 
     func run() async throws {
+        ServerLog.use(logFormat)
         let address = Address(host: listen, port: port)
         try doors.allow([
             Door(
@@ -64,9 +68,12 @@ struct DashboardVerb: AsyncParsableCommand {
         let level: Logger.Level = Logger.Level(rawValue: logLevel) ?? .info
         options.tls = try tls.load(log: SecurityLog(level: level))
         options.allowsAnonymous = options.tls == nil || doors.insecure || address.isLoopback
+        if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
         let server = try await startDashboard(options, logLevel: level)
         try StandardOutput.writeLine("dashboard: \(options.tls == nil ? "http" : "https")://\(server.endpoint)")
+        ServerLog.logger(level).info("flotilla \(serverBuild) started")
         await signals.wait()
+        ServerLog.logger(level).info("shutting down")
         server.stop()
         fflush(nil)
         ProcessEnd.now(0)
@@ -80,10 +87,9 @@ struct DashboardActions: ParsableArguments {
 }
 
 func startDashboard(_ options: DashboardOptions, logLevel: Logger.Level) async throws -> DashboardServer {
-    var logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
-    logger.logLevel = logLevel
+    let logger: Logger = ServerLog.logger(logLevel)
     do { return try await DashboardServer(options, version: ServerVersion.current, log: logger) } catch {
-        note("flotilla: \(error)")
+        ServerLog.report("\(error)")
         throw Exit.unavailable
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 package import Keyspace
+import Logging
 
 /// A place where this program listens. One rule holds for all of them (decision 0039): where others can come in, they are asked
 /// for a password, or `--insecure` says that the door is meant to be open.
@@ -45,15 +46,16 @@ struct DoorArguments: ParsableArguments {
             // It is meant for a port that can't ask for a password, and may be the only one that a firewall hides.
             let forgotten = doors.filter { $0.passwordOption != nil }
             guard let danger = Door.danger(of: forgotten) else { return }
-            return note("flotilla: warning: \(danger); set a password with \(options.joined(separator: ", "))")
+            return ServerLog.report(
+                "\(danger); set a password with \(options.joined(separator: ", "))", level: .warning)
         }
         guard let danger = Door.danger(of: doors) else { return }
         if insecureWithWarning {
-            return note("flotilla: warning: \(danger); restrict access to trusted hosts")
+            return ServerLog.report("\(danger); restrict access to trusted hosts", level: .warning)
         }
         let remedy =
             "listen on 127.0.0.1, require TLS (docs/operations/security.md), or give --insecure on a trusted network"
-        note("flotilla: \(danger); \(remedy)\(options.map { "; \($0) asks for a password" }.joined())")
+        ServerLog.report("\(danger); \(remedy)\(options.map { "; \($0) asks for a password" }.joined())")
         throw Exit.usage
     }
 }

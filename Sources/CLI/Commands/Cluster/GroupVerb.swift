@@ -60,7 +60,7 @@ struct GroupVerb: AsyncParsableCommand {
             options.balancesLeaders = serve.leaderBalancing
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
-            try serve.secure(&options)
+            try serve.complete(&options)
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)
                 return ServeArguments.Running(
@@ -106,7 +106,8 @@ struct GroupVerb: AsyncParsableCommand {
             }
             if nodes.allSatisfy({ $0.status == nil }), !nodes.isEmpty {
                 try nodes.throwRefusal()
-                note("flotilla: no node answers at \(nodes.map(\.address).joined(separator: ", "))")
+                let cause: String? = nodes.count == 1 ? nodes[0].failure : nil
+                note("flotilla: " + (cause ?? "no node answers at \(nodes.map(\.address).joined(separator: ", "))"))
                 throw Exit.unavailable
             }
         }

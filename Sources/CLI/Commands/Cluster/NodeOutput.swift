@@ -13,6 +13,8 @@ struct AskedNode {
     var askedAt = Date()
     /// Why the TLS handshake or the authorization failed.
     var refusal: String?
+    /// Why there is no status. A running node may lack the users and roles to authorize the call.
+    var failure: String?
 }
 
 extension ClusterOptions {
@@ -27,7 +29,8 @@ extension ClusterOptions {
                         return AskedNode(gid: status.gid, number: number, address: address, status: status)
                     } catch {
                         let refusal: String? = error.code == .failedPrecondition ? error.message : nil
-                        return AskedNode(gid: gid, number: number, address: address, refusal: refusal)
+                        return AskedNode(
+                            gid: gid, number: number, address: address, refusal: refusal, failure: error.message)
                     }
                 }
             }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaServer
+import Keyspace
 
 /// Whether and how a node serves Redis' clients.
 struct RESPArguments: ParsableArguments {
@@ -9,6 +10,9 @@ struct RESPArguments: ParsableArguments {
             "Serve Redis clients on this port, 0 to 65535; 0 picks a free port (see docs/guides/redis.md)."
     )
     var respPort: Int?
+    @Option(
+        help: "The HOST:PORT at which Redis clients reach this node (default: its host in --cluster and --resp-port).")
+    var respAdvertise: String?
     @Option(
         help: "Require Redis clients to authenticate with the password on this file's first line.",
         transform: ArgumentText.plain
@@ -20,7 +24,9 @@ struct RESPArguments: ParsableArguments {
 
     func validate() throws {
         if let respPort { try require("--resp-port", respPort, in: ArgumentLimits.port) }
+        if let respAdvertise { try requireAddress(respAdvertise, "--resp-advertise") }
         let alone = [
+            ("--resp-advertise", respAdvertise != nil),
             ("--resp-password-file", respPasswordFile != nil), ("--resp-proxy", respProxy), ("--resp-flush", respFlush),
         ].first { $0.1 }
         if respPort == nil, let alone { throw ValidationError("\(alone.0) is for --resp-port; give both.") }
@@ -29,6 +35,7 @@ struct RESPArguments: ParsableArguments {
     func complete(_ options: inout ServeOptions) throws {
         guard let respPort else { return }
         options.respPort = respPort
+        options.respAdvertised = respAdvertise.flatMap { Address(toCall: $0) }
         options.respProxy = respProxy
         options.respFlush = respFlush
         if let respPasswordFile { options.respPassword = try Self.password(in: respPasswordFile) }

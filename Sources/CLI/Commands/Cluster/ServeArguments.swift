@@ -40,6 +40,10 @@ struct ServeArguments: ParsableArguments {
             """
     )
     var moveRate: Int?
+    @Option(help: "Milliseconds between a leader's heartbeats, 10 to 10000.")
+    var heartbeatInterval: Int = ServeOptions.heartbeatIntervalDefault
+    @Option(help: "Milliseconds without a leader before an election, from 5 heartbeats to 60000.")
+    var electionTimeout: Int = ServeOptions.electionTimeoutDefault
     @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
     var tlsMode: ServerTLS.Mode?
@@ -52,15 +56,13 @@ struct ServeArguments: ParsableArguments {
 
     @OptionGroup var doors: DoorArguments
     @Option(help: "trace, debug, info, notice, warning, error or critical.") var logLevel = "info"
+    @Option(help: "The format of log lines.") var logFormat: ServerLog.Format = .text
+    @OptionGroup var file: ConfigOptions
     @Flag(help: .hidden) var exitWithParent = false
 
     var addresses: [String] { commaList(cluster) }
 
-    var logger: Logger {
-        var logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
-        logger.logLevel = Logger.Level(rawValue: logLevel) ?? .info
-        return logger
-    }
+    var logger: Logger { ServerLog.logger(Logger.Level(rawValue: logLevel) ?? .info) }
 
     struct Running: Sendable {
         /// Returns once `failure` says something, or the task is cancelled.
@@ -83,13 +85,21 @@ struct ServeArguments: ParsableArguments {
             throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
         }
         if let listen, Address(listen) == nil { throw ValidationError("--listen takes IP:PORT, not \"\(listen)\".") }
+        try require("--heartbeat-interval", heartbeatInterval, in: 10...10_000, "milliseconds")
+        guard (5 * heartbeatInterval...60_000).contains(electionTimeout) else {
+            throw ValidationError(
+                "--election-timeout takes \(5 * heartbeatInterval) (5 times --heartbeat-interval) to 60000 milliseconds."
+            )
+        }
         if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
     }
 
-    /// Loads the node's certificates.
-    func secure(_ options: inout ServeOptions) throws {
+    /// Sets the log format and the Raft timeouts, and loads the node's certificates.
+    func complete(_ options: inout ServeOptions) throws {
+        ServerLog.use(logFormat)
+        (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)
         let log: SecurityLog = SecurityLog(level: logger.logLevel)
         options.securityLog = log
         options.tls = try tls.load(mode: tlsMode ?? .require, nodeAddress: Address(options.address), log: log)
@@ -118,18 +128,20 @@ struct ServeArguments: ParsableArguments {
         let running: Running
         do {
             try doors.allow(Self.doors(of: options))
+            if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
             running = try await start()
         } catch let error as ServeError {
-            note("flotilla: \(error.description)")
+            ServerLog.report(error.description)
             throw ExitCode(error.exitCode)
         } catch let error as ListenError {
-            note("flotilla: \(error.description)")
+            ServerLog.report(error.description)
             throw Exit.unavailable
         } catch let error as EngineError {
-            note("flotilla: \(error.description)")
+            ServerLog.report(error.description)
             throw Exit.failed
         }
         let signals = StopSignals(exitWithParent: exitWithParent)
+        logger.info("flotilla \(serverBuild) started", metadata: ["engine": "\(engine)", "pid": "\(getpid())"])
         await withTaskGroup { group in
             group.addTask { await signals.wait() }
             group.addTask { await running.untilFailure() }
@@ -138,12 +150,14 @@ struct ServeArguments: ParsableArguments {
         }
         // Asked once more: a signal may come together with the end of the replica.
         if let failure = running.failure() {
-            note("flotilla: \(failure)")
+            ServerLog.report(failure)
             // Nothing can be saved any more; leaving at once can't make it worse.
             fflush(nil)
             ProcessEnd.now(Exit.failed.rawValue)
         }
+        logger.info("shutting down")
         await running.stop()
+        logger.info("shutdown complete")
         // Connections are still open and end with the process, without the handlers of a normal end: other threads run.
         fflush(nil)
         ProcessEnd.now(0)

@@ -4,7 +4,7 @@ import FlotillaTLS
 import Keyspace
 import Logging
 
-/// The certificates of a node or dashboard. The FLOTILLA_* variables describe a client and do not apply.
+/// The certificates of a node or dashboard. A client's variables, such as FLOTILLA_CERTS_DIR, do not apply.
 struct ServerTLSOptions: ParsableArguments {
     @Option(
         help: "Use TLS with ca.crt, node.crt and node.key (or tls.crt and tls.key) from this directory.",
@@ -43,8 +43,7 @@ struct ServerTLSOptions: ParsableArguments {
 
 extension SecurityLog {
     convenience init(level: Logger.Level) {
-        var logger: Logger = Logger(label: "flotilla") { StreamLogHandler.standardError(label: $0) }
-        logger.logLevel = level
-        self.init(info: { [logger] in logger.info("\($0)") }, warning: { [logger] in logger.warning("\($0)") })
+        let logger: Logger = ServerLog.logger(level)
+        self.init(info: { logger.info("\($0)") }, warning: { logger.warning("\($0)") })
     }
 }

@@ -33,6 +33,9 @@ final class MessageStream: @unchecked Sendable {
     private var bell: StreamBell?
     /// It is in the connection's list.
     var isDue = false
+    /// From `grpc-timeout`; `nil` once it has passed.
+    var deadline: NIODeadline?
+    private var hasExpired: Bool = false
 
     private var reader: MessageReader
     private var hearing = Hearing.open
@@ -155,6 +158,7 @@ final class MessageStream: @unchecked Sendable {
             return
         }
         guard !hasEnded else { return }
+        if hasExpired { return end(.failed(.deadlineExceeded), context) }
         // A client that isn't heard any more may wait until it has sent all, before it takes what it is owed.
         if !hasOtherEnded, usedBytes >= connection.limits.windowBytes / 2,
             hearing == .over || !isBehind && speaker.listens
@@ -223,6 +227,12 @@ final class MessageStream: @unchecked Sendable {
 
     // MARK: - Time
 
+    func checkDeadline(now: NIODeadline) {
+        guard let deadline, deadline <= now else { return }
+        (self.deadline, hasExpired, hearing) = (nil, true, .over)
+        wake()
+    }
+
     /// In a server: ends a call whose client holds something here and stands still.
     func pass(seconds: Int) {
         // While nobody listens, a message that stands still is not the client's fault.
@@ -236,6 +246,8 @@ final class MessageStream: @unchecked Sendable {
 }
 
 extension RPCError {
+    package static let deadlineExceeded: RPCError = RPCError(
+        code: .deadlineExceeded, message: "the deadline has passed")
     /// Nothing was done of the message; clients understand it as «try again».
     package static let noMemory = RPCError(
         KvError(.busy, "the server has no memory for this call now", retryAfterMilliseconds: 100))

@@ -9,6 +9,8 @@ package struct StreamCall {
     package let speaker: any StreamSpeaker
     let budget: (any StreamBudget)?
     package let greets: Bool
+    /// A server ends the call with DEADLINE_EXCEEDED after this time.
+    package var timeoutNanoseconds: UInt64?
 
     /// - Parameter greets: headers are sent at once, and not with the first message.
     package init(_ speaker: any StreamSpeaker, budget: (any StreamBudget)? = nil, greets: Bool) {
@@ -70,6 +72,11 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     /// Calls at once; more wait at the client, or take another connection.
     private static let streamsMax = 1_024
     private static let frameBytesMax = 256 << 10
+    /// Larger headers are a connection error in HTTP/2. The limit for one call is far lower.
+    private static let headerBytesMax: Int = 256 << 10
+    /// One scan of the streams handles all deadlines that are this close together.
+    private static let deadlineResolution: TimeAmount = .milliseconds(5)
+    private static let goAwayWaitMax: TimeAmount = .milliseconds(200)
     /// A read that fills its buffer is followed by another one, and heartbeats would have shrunk it to nothing.
     package static var receiving: AdaptiveRecvByteBufferAllocator {
         AdaptiveRecvByteBufferAllocator(minimum: 8 << 10, initial: 8 << 10, maximum: frameBytesMax)
@@ -100,6 +107,8 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     /// No more calls are to be made here.
     private var isLeaving = false
     private var timer: Scheduled<Void>?
+    /// One timer for the earliest deadline, because most calls end long before theirs.
+    private var deadlineTimer: (time: NIODeadline, task: Scheduled<Void>)?
     private var silentSeconds = 0
     private var idleSeconds = 0
     /// Set only before the first call, so no request was sent.
@@ -119,7 +128,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         whole.initialSettings = [
             HTTP2Setting(parameter: .initialWindowSize, value: limits.windowBytes),
             HTTP2Setting(parameter: .maxFrameSize, value: frameBytesMax),
-            HTTP2Setting(parameter: .maxHeaderListSize, value: HPACKDecoder.defaultMaxHeaderListSize),
+            HTTP2Setting(parameter: .maxHeaderListSize, value: headerBytesMax),
             connection.serves
                 ? HTTP2Setting(parameter: .maxConcurrentStreams, value: streamsMax)
                 : HTTP2Setting(parameter: .enablePush, value: 0),
@@ -128,6 +137,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         // grpc-go pings with nearly every answer, and all calls may time out or be refused at once.
         whole.controlFrameRateLimit.windowLength = .milliseconds(1)
         whole.maximumRecentlyResetStreams = 2 * streamsMax
+        whole.maximumSequentialContinuationFrames = headerBytesMax / (16 << 10)
         var each = NIOHTTP2Handler.StreamConfiguration()
         each.streamResetFrameRateLimit.maximumCount = streamsMax
         each.streamResetFrameRateLimit.windowLength = .milliseconds(10)
@@ -175,6 +185,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     package func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
         timer.take()?.cancel()
+        deadlineTimer.take()?.task.cancel()
         (due, refusals) = ([], [:])
         for stream in exchange(&streams, with: [:]).values { stream.closed() }
     }
@@ -190,6 +201,36 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     package func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         guard willWork, self.context != nil else { return context.close(mode: mode, promise: promise) }
         context.eventLoop.assumeIsolated().execute { context.close(mode: mode, promise: promise) }
+    }
+
+    /// Tells the client which calls were accepted, so that it can safely retry later ones on another node. Completes
+    /// when the frame is written, or after `goAwayWaitMax`.
+    package static func sendGoAway(on channel: any Channel) -> EventLoopFuture<Void> {
+        channel.pipeline.handler(type: StreamConnection.self).flatMap { connection in
+            guard let context = connection.context else { return channel.eventLoop.makeSucceededVoidFuture() }
+            let written: EventLoopPromise<Void> = context.eventLoop.makePromise()
+            context.eventLoop.scheduleTask(in: goAwayWaitMax) { written.succeed() }
+            let payload: HTTP2Frame.FramePayload = .goAway(
+                lastStreamID: connection.lastStream, errorCode: .noError, opaqueData: nil)
+            connection.work(context)
+            context.writeAndFlush(wrapOutboundOut(HTTP2Frame(streamID: .rootStream, payload: payload))).cascade(
+                to: written)
+            return written.futureResult
+        }
+    }
+
+    private func checkDeadlines(at time: NIODeadline) {
+        guard let context, time < deadlineTimer?.time ?? .distantFuture else { return }
+        deadlineTimer?.task.cancel()
+        let task: Scheduled<Void> = context.eventLoop.scheduleTask(deadline: time) { [self] in
+            deadlineTimer = nil
+            let now: NIODeadline = max(time, .now())
+            for stream in streams.values { stream.checkDeadline(now: now) }
+            if let next: NIODeadline = streams.values.compactMap(\.deadline).min() {
+                checkDeadlines(at: max(next, now + Self.deadlineResolution))
+            }
+        }
+        deadlineTimer = (time, task)
     }
 
     private func setTimer(_ context: ChannelHandlerContext) {
@@ -251,6 +292,11 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private func open(_ id: HTTP2StreamID, head: HPACKHeaders, _ call: StreamCall, _ context: ChannelHandlerContext) {
         let stream = MessageStream(id, of: self, head: head, call)
         streams[id] = stream
+        if let timeout: UInt64 = call.timeoutNanoseconds {
+            let deadline: NIODeadline = context.eventLoop.now + .nanoseconds(Int64(min(timeout, 1 << 60)))
+            stream.deadline = deadline
+            checkDeadlines(at: deadline)
+        }
         stream.begin(on: context.eventLoop)
         if call.greets { wake(stream) }
     }

@@ -54,17 +54,17 @@ extension StreamConnection {
         let limits = Bounds(
             messageBytesMax: CallOptions.responseBytesMax, windowBytes: windowBytes, pingSeconds: 10,
             silentSecondsMax: 15)
-        let bootstrap = ClientBootstrap(group: loop).channelOption(.recvAllocator, value: receiving)
-            .channelInitializer { channel in
+        let bootstrap: @Sendable () -> ClientBootstrap = {
+            ClientBootstrap(group: loop).channelOption(.recvAllocator, value: receiving).channelInitializer { channel in
                 loop.makeCompletedFuture {
                     try security.secure(channel, to: endpoint)
                     try add(to: channel, .client(greeted), limits)
                 }
             }
-        if endpoint.isIPv4, let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
-            return bootstrap.connect(to: address).map { Dialed($0) }
         }
-        // Of several addresses the first that answers.
-        return bootstrap.connect(host: endpoint.host, port: endpoint.port).map { Dialed($0) }
+        if let address = try? SocketAddress(ipAddress: endpoint.numericHost, port: endpoint.port) {
+            return bootstrap().connect(to: address).map { Dialed($0) }
+        }
+        return NamedConnection.open(to: endpoint, on: loop, bootstrap: bootstrap).map { Dialed($0) }
     }
 }

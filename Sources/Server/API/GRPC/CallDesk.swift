@@ -17,6 +17,8 @@ final class CallDesk: Sendable {
     }
 
     private static let pathPrefix: String = "/flotilla.v1."
+    /// Counted as in HTTP/2: name, value and 32 bytes for each header.
+    private static let metadataBytesMax: Int = 16 << 10
 
     let transport: RouterTransport = RouterTransport()
     let router: RPCRouter<RouterTransport>
@@ -25,7 +27,10 @@ final class CallDesk: Sendable {
     private let access: AccessControl
     private let clientMemory: MemoryLedger
 
-    init(_ services: [any RegistrableRPCService], access: AccessControl, gate: ConnectionGate, memory: MemoryBudget) {
+    init(
+        _ services: [any RegistrableRPCService], access: AccessControl, gate: ConnectionGate, memory: MemoryBudget,
+        readiness: SharedReadiness
+    ) {
         var router: RPCRouter<RouterTransport> = RPCRouter()
         var routes: [String: Route] = [:]
         func add(_ path: String, _ ledger: MemoryLedger, _ make: (String, CallRule) -> MakeCall) {
@@ -58,9 +63,32 @@ final class CallDesk: Sendable {
                 }
             }
         }
+        Self.addStandardServices(to: &routes, memory.clients, readiness)
         (self.router, self.routes, self.gate, self.access, clientMemory) = (
             router, routes, gate, access, memory.clients
         )
+    }
+
+    private static func addStandardServices(
+        to routes: inout [String: Route], _ ledger: MemoryLedger, _ readiness: SharedReadiness
+    ) {
+        let healthPaths: [String] = [HealthCall.checkPath, HealthCall.watchPath]
+        let paths: [String] = Array(routes.keys) + healthPaths + ReflectionCall.paths
+        let services: [String] = Set(paths.map { String($0.dropFirst().prefix { $0 != "/" }) }).sorted()
+        for path in healthPaths {
+            routes[path] = Route(name: path, permission: CallRule.health.permission, ledger: ledger) {
+                account, _, _, _ in
+                let call: HealthCall = HealthCall(
+                    watches: path == HealthCall.watchPath, services: services, readiness, account)
+                return StreamCall(call, budget: account, greets: false)
+            }
+        }
+        for path in ReflectionCall.paths {
+            routes[path] = Route(name: path, permission: CallRule.reflection.permission, ledger: ledger) {
+                account, _, _, _ in
+                StreamCall(ReflectionCall(services: services), budget: account, greets: true)
+            }
+        }
     }
 
     func receive(_ headers: HPACKHeaders, _ connection: ConnectionTable.Number, _ login: ConnectionLogin)
@@ -68,8 +96,10 @@ final class CallDesk: Sendable {
     {
         var (path, isPost, isGRPC, isPlain): (String, Bool, Bool, Bool) = ("", false, false, true)
         var (timeout, authorization): (String?, String?) = (nil, nil)
+        var metadataBytes: Int = 0
         // HTTP/2 header names are lowercase.
         for (name, value, _) in headers {
+            metadataBytes += name.utf8.count + value.utf8.count + 32
             switch name {
             case ":path": path = value
             case ":method": isPost = value == "POST"
@@ -88,6 +118,14 @@ final class CallDesk: Sendable {
                     code: .unimplemented, message: "compressed messages are not supported; disable compression",
                     metadata: ["grpc-accept-encoding": "identity"]))
         }
+        guard metadataBytes <= Self.metadataBytesMax else {
+            let message: String =
+                "the call has \(metadataBytes) bytes of metadata; the limit is \(Self.metadataBytesMax)"
+            return refused(RPCError(code: .resourceExhausted, message: message))
+        }
+        if let timeout, GRPCTimeout.nanoseconds(timeout) == nil {
+            return refused(RPCError(code: .internalError, message: "grpc-timeout takes up to 8 digits and a unit"))
+        }
         guard let route = routes[path] else {
             let name: String = String(decoding: path.utf8.prefix(128), as: UTF8.self)
             return refused(RPCError(code: .unimplemented, message: "this node doesn't serve \(name)"))
@@ -101,7 +139,7 @@ final class CallDesk: Sendable {
         guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate) else {
             return refused(.noMemory)
         }
-        return .served(route.make(account, principal, login, timeout))
+        return served(route.make(account, principal, login, timeout), timeout: timeout)
     }
 
     private func serve(
@@ -120,7 +158,12 @@ final class CallDesk: Sendable {
                 return route.make(account, principal, login, timeout)
             }
         }
-        return .served(StreamCall(call, budget: account, greets: false))
+        return served(StreamCall(call, budget: account, greets: false), timeout: timeout)
+    }
+
+    private func served(_ call: consuming StreamCall, timeout: String?) -> StreamConnection.Reception {
+        call.timeoutNanoseconds = timeout.flatMap(GRPCTimeout.nanoseconds)
+        return .served(call)
     }
 
     private func refused(_ error: RPCError) -> StreamConnection.Reception {

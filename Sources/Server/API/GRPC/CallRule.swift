@@ -17,6 +17,10 @@ package struct CallRule: Sendable {
         CallRule(permission: .admin) { try? Request(serializedBytes: $0).jsonString() }
     }
 
+    /// The standard gRPC services. Health is open like /readyz.
+    static let health: CallRule = CallRule(permission: .anyone)
+    static let reflection: CallRule = user
+
     /// By service and method, without the package `flotilla.v1`.
     package static let all: [String: CallRule] = [
         // The request pipeline checks each key.

@@ -32,16 +32,17 @@ public final class GRPCListener: Sendable {
     /// - Parameters:
     ///   - connectionsMax: connections at once.
     ///   - memory: what calls are counted in.
+    ///   - isReady: what the health service reports.
     package init(
         _ endpoint: Address, tls: ServerTLS? = nil, access: AccessControl, services: [any RegistrableRPCService],
         connectionsMax: Int,
-        memory: MemoryBudget
+        memory: MemoryBudget, isReady: @escaping @Sendable () async -> Bool = { true }
     ) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
         for ledger in [memory.clients, memory.peers] { ledger.showsOut { gate.showOut($0) } }
-        let desk = CallDesk(services, access: access, gate: gate, memory: memory)
+        let desk = CallDesk(services, access: access, gate: gate, memory: memory, readiness: SharedReadiness(isReady))
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -73,6 +74,11 @@ public final class GRPCListener: Sendable {
         accepting = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
         routing = Task { try await GRPCServer(transport: desk.transport, router: desk.router).serve() }
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
+    }
+
+    /// Flushes finished responses and sends GOAWAY on every connection. Call it before the process exits.
+    func sendGoAway() async {
+        for written in gate.channels.map(StreamConnection.sendGoAway) { try? await written.get() }
     }
 
     /// Stops listening and ends open calls: streams of peers and clients have no natural end.

@@ -86,6 +86,5 @@ final class KvUnaryCall: StreamSpeaker {
 }
 
 extension RPCError {
-    static let deadlineExceeded: RPCError = RPCError(code: .deadlineExceeded, message: "the deadline has passed")
     static let notOneRequest = RPCError(code: .invalidArgument, message: "a unary call takes exactly one request")
 }

@@ -18,7 +18,7 @@ extension LocalGroup {
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax, desk: desk)
         // Where others know this node, which may listen on all of its addresses.
         let host = Address(options.address)?.host ?? endpoint.host
-        node.servesRESP(at: Address(host: host, port: listener.endpoint.port))
+        node.servesRESP(at: options.respAdvertised ?? Address(host: host, port: listener.endpoint.port))
         node.log.info("serving Redis clients on \(listener.endpoint)")
         return listener
     }
