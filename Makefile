@@ -2,6 +2,8 @@
 #
 #   make build      the programs, release, into output/
 #   make builddashboard  the same, by the name that eRaft has for it
+#   make install    copies the built programs to PREFIX (/usr/local), below DESTDIR if set
+#   make package    a .deb and a tarball, into output/
 #   make test       installs what is missing, runs every test and scripts/accept
 #   make demo       a cluster on this machine, with a short tour
 #   make bench      measures one group on each engine (five minutes)
@@ -10,10 +12,10 @@
 #   make format     formats the sources
 #   make clean      removes build output (not data/)
 
-.PHONY: help build builddashboard test demo bench sim protos format clean
+.PHONY: help build builddashboard install package test demo bench sim protos format clean
 
 help:
-	@sed -n '3,12s/^# \{0,1\}//p' Makefile
+	@sed -n '3,14s/^# \{0,1\}//p' Makefile
 
 build:
 	@scripts/bootstrap
@@ -21,6 +23,14 @@ build:
 
 # One program with several names: output/dashboard-server is a link to it.
 builddashboard: build
+
+# Does not build, because it usually runs as root.
+install:
+	@scripts/install
+
+package: build
+	@scripts/bootstrap --package
+	@scripts/package
 
 test:
 	@scripts/test

@@ -12,15 +12,18 @@ import browser_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
 import compatibility_checks  # noqa: F401
+import config_checks  # noqa: F401
 import consistency_checks  # noqa: F401
 import damage_checks  # noqa: F401
 import dashboard_checks  # noqa: F401
+import deployment_checks  # noqa: F401
 import docs_checks  # noqa: F401
 import engine_checks  # noqa: F401
 import expiry_checks  # noqa: F401
 import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
 import forwarding_checks  # noqa: F401
+import grpc_standard_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import health_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
@@ -29,6 +32,7 @@ import live_backup_checks  # noqa: F401
 import loss_checks  # noqa: F401
 import move_checks  # noqa: F401
 import overload_checks  # noqa: F401
+import package_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401

@@ -1,0 +1,118 @@
+"""Follows docs/operations/deploy.md from the .deb, and injects host failures between its sections."""
+
+import select
+import subprocess
+import time
+from pathlib import Path
+
+from checks import check
+from docs_checks import FENCED_BLOCK
+from harness import ROOT, Cluster, Writers, require, wait_for
+from host_network import HostNetwork, shell
+
+UNITS = "flotilla-controller@main flotilla-group@100"
+
+
+class Operator:
+    """One shell that runs the guide's `bash` blocks in order."""
+
+    def __init__(self, network):
+        self.path = network.path
+        shell(f"""
+            cd {self.path}
+            mv "$('{ROOT}/scripts/package' --out . deb)" flotilla.deb
+            dpkg-deb -x flotilla.deb package""")
+        self.sections = []
+        for section in Path(ROOT, "docs/operations/deploy.md").read_text().split("\n## "):
+            if commands := "".join(body for kind, body in FENCED_BLOCK.findall(section) if kind == "bash"):
+                self.sections.append((section.partition("\n")[0], commands))
+        self.shell = subprocess.Popen(
+            ["bash", "-eu"],
+            cwd=self.path,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+            env=network.environment | {"PATH": f"{self.path}/package/usr/bin:{network.environment['PATH']}"},
+        )
+
+    def follow(self, *titles):
+        for expected in titles:
+            title, commands = self.sections.pop(0)
+            require(title == expected, f"the guide's next section is {title}")
+            self.run(commands)
+
+    def run(self, commands):
+        self.shell.stdin.write(f"{{\n{commands}\n}} </dev/null >transcript 2>&1\necho\n".encode())
+        finished = select.select([self.shell.stdout], [], [], 120)[0] and self.shell.stdout.read(1)
+        require(finished, f"{commands[:60]}…: {(self.path / 'transcript').read_text()[-900:]}")
+
+
+class DeployedCluster(Cluster):
+    """The client half of `Cluster`."""
+
+    def __init__(self, path):
+        self.endpoints = "db1:5000,db2:5000,db3:5000"
+        self.client_environment = {"FLOTILLA_CERTS_DIR": str(path / "certs")}
+
+
+def wait_for_writes(writers):
+    before = list(writers.acknowledged)
+    wait_for(
+        "new writes", lambda: all(now > then + 1 for now, then in zip(writers.acknowledged, before, strict=True)), 30
+    )
+
+
+def power_cycle_first_host(network, operator, cluster, writers):
+    network.disconnect("db1")
+    network.ssh("db1", f"systemctl stop {UNITS}")
+    wait_for_writes(writers)
+    # Each attempt is a new client that starts with db1. Retries only allow for a busy machine.
+    wait_for("a read with a short timeout", lambda: cluster.run("kv", "get", "user:7", "--timeout", "2"), 15)
+    network.ssh("db1", f"systemctl start {UNITS}")
+    network.connect("db1")
+    began = time.monotonic()
+    operator.run("until curl -fs --cacert certs/ca.crt https://db1:9100/readyz; do sleep 0.1; done")
+    print(f"        ready {time.monotonic() - began:.1f} s after returning with a new IP", flush=True)
+    operator.run("until flotilla health; do sleep 0.5; done")
+
+
+@check(["rocksdb"], slow="it installs the package on four hosts")
+def deployment_guide_runs_on_three_hosts(engine):
+    with HostNetwork() as network:
+        for host in ("db1", "db2", "db3"):
+            network.create(host)
+        operator, cluster = Operator(network), DeployedCluster(network.path)
+        try:
+            operator.follow("Install", "Start", "Load data")
+            require(
+                network.ssh("db1", "ps -C flotilla -o user=").split() == ["flotilla"] * 2, "nodes must not run as root"
+            )
+            with Writers(cluster, count=4, rest=0.05) as writers:
+                wait_for_writes(writers)
+                operator.follow("Rolling restart")
+                power_cycle_first_host(network, operator, cluster, writers)
+
+                # Lookups of db3 now time out, and the quorum needs the restarted nodes.
+                network.destroy("db3")
+                del network.records["db3"]
+                network.ssh("db2", f"systemctl restart {UNITS}")
+                wait_for_writes(writers)
+                wait_for("degraded health", lambda: cluster.cli("health")[0] == 1)
+                require(cluster.cli("health", "--can-stop", "db1:6100")[0] != 0, "the quorum needs db1")
+
+                network.create("db3")
+                operator.follow("Replace a host", "Add a group")
+                cluster.wait_settled(180)
+                require(set(cluster.query()["shards"]) == {100, 101}, "the new group has no shards")
+                wait_for_writes(writers)
+            writers.verify()
+            contents = cluster.contents()
+            require(all(contents[f"user:{n}"] == f"name {n}" for n in range(1, 1001)), "imported keys differ")
+            operator.follow("Back up")
+            cluster.run("kv", "put", "user:7", "after the backup")
+            operator.follow("Restore")
+            require(cluster.contents() == contents, "the restored keys differ")
+            require(not operator.sections, "the guide has untested sections")
+        finally:
+            operator.shell.kill()
+            operator.shell.wait()

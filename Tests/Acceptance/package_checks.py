@@ -1,0 +1,141 @@
+"""The tarball, `make install` and the files in deploy/. deployment_checks.py installs the .deb."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import yaml
+from checks import check
+from harness import PROGRAM, ROOT, Cluster, Skipped, free_base, free_ports, own_mounts, require, wait_for
+
+DEPLOY = Path(ROOT, "deploy")
+PROMTOOL = shutil.which("promtool") or shutil.which("promtool", path=f"{ROOT}/.build-tools/bin")
+
+
+def run(*command, **options):
+    """Returns standard output and standard error together."""
+    done = subprocess.run(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False, **options
+    )
+    require(done.returncode == 0, f"{command[:3]}: exit {done.returncode}: {done.stdout[-600:]}")
+    return done.stdout
+
+
+@check(["mixed"], slow="it compresses the program")
+def package_tarball_runs_without_swift_or_engine_libraries(engine):
+    own_mounts()
+    with tempfile.TemporaryDirectory() as path:
+        archive = run(f"{ROOT}/scripts/package", "--out", path, "tarball").splitlines()[-1]
+        run("tar", "-xf", archive, "-C", path, "--strip-components", "1")
+        run("mount", "-t", "tmpfs", "tmpfs", Path(shutil.which("swift")).resolve().parent.parent / "lib/swift")
+        for name, place in re.findall(r"(\S+) => (\S+)", run("ldd", f"{path}/lib/flotilla/flotilla")):
+            require(
+                place.startswith(path) or re.match(r"lib(c|m|dl|pthread|gcc_s|stdc\+\+)\.", name),
+                f"{name} is not bundled",
+            )
+        port = free_base(groups=1)
+        command = f"bin/flotilla local --groups 1 --shards 2 --engine {engine} --base-port {port}".split()
+        with subprocess.Popen(command, cwd=path, env={}, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as local:
+            try:
+                require(local.stdout.readline().startswith(b"ready"), "the cluster did not start")
+                client = [f"{path}/bin/shardkvclient", "-ctrlers", f"localhost:{port}"]
+                run(*client, "put", "k", "v")
+                require(run(*client, "get", "k") == "v\n", "the value differs")
+            finally:
+                local.terminate()
+
+
+@check(["rocksdb"])
+def package_install_gives_valid_units_manual_and_completions(engine):
+    with tempfile.TemporaryDirectory(suffix=" with space") as path:
+        run("make", "-C", ROOT, "install", f"PREFIX={path}")
+        units = [f"{path}/lib/systemd/system/flotilla-{role}@.service" for role in ("controller", "group")]
+        complaints = run("systemd-analyze", "verify", "--man=no", *units)
+        require("flotilla" not in complaints, complaints)
+        run("systemd-sysusers", "--dry-run", f"--root={path}", f"{path}/lib/sysusers.d/flotilla.conf")
+        manual = run(
+            "man", "--warnings", "-l", f"{path}/share/man/man1/flotilla.1.gz", env=os.environ | {"LC_ALL": "C.UTF-8"}
+        )
+        require("--resp-port" in manual and "troff:" not in manual, manual[:500])
+        run("bash", "-ec", 'source "$0"; complete -p flotilla', f"{path}/share/bash-completion/completions/flotilla")
+
+
+@check(["rocksdb"])
+def package_bootstrap_names_an_unsupported_rocksdb(engine):
+    with tempfile.TemporaryDirectory() as path:
+        Path(path, "rocksdb.pc").write_text("Name: rocksdb\nDescription: old\nVersion: 6.11.4\n")
+        done = subprocess.run(
+            [f"{ROOT}/scripts/bootstrap"], env=os.environ | {"PKG_CONFIG_PATH": path}, capture_output=True, check=False
+        )
+        require(done.returncode == 69 and b"RocksDB 6.11.4" in done.stderr, done.stderr)
+
+
+@check(["rocksdb"])
+def package_manifests_and_examples_configure_valid_nodes(engine):
+    with tempfile.TemporaryDirectory() as path:
+        run(PROGRAM, "cert", "create-ca", cwd=path)
+        run(PROGRAM, "cert", "create-node", "db1", "controller-0.flotilla", "group-100-0.flotilla", cwd=path)
+        tls = "--certs-dir=certs"
+        nodes = [([file.name.split("-")[0], "serve", "--config", file, tls], {}) for file in DEPLOY.glob("config/*")]
+        for service in yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"].values():
+            if "serve" in service["command"]:
+                nodes.append((service["command"].split(), service["environment"]))
+        for item in yaml.safe_load_all((DEPLOY / "kubernetes/flotilla.yaml").read_text()):
+            if item["kind"] == "StatefulSet":
+                container = item["spec"]["template"]["spec"]["containers"][0]
+                nodes.append(([*container["args"], tls], {variable["name"]: "0" for variable in container["env"]}))
+        require(len(nodes) == 10, f"found {len(nodes)} nodes")
+        for arguments, environment in nodes:
+            run(PROGRAM, *arguments, "--check-config", env=environment, cwd=path)
+
+
+@check(["rocksdb"])
+def package_metrics_alerts_and_panels_pass_promtool(engine):
+    if not PROMTOOL:
+        raise Skipped("promtool isn't installed")
+    with Cluster(engine, replicas=2, controllers=1, shards=2, resp=True, secure=True) as cluster:
+        ports = free_ports(len(cluster.nodes))
+        for node, port in zip(cluster.nodes, ports, strict=True):
+            node.start({"FLOTILLA_SERVER_HTTP_PORT": str(port)})
+        cluster.up()
+        cluster.run("kv", "put", "k", "v")
+        # Some metrics exist only during a migration, and this one cannot finish.
+        for node in cluster.group(101):
+            node.kill()
+        cluster.move(cluster.query()["shards"].index(101), 100)
+
+        panels = json.loads((DEPLOY / "grafana/flotilla.json").read_text())["panels"]
+        rules = [
+            {"record": f"panel{panel['id']}", "expr": target["expr"].replace("$__rate_interval", "1m")}
+            for panel in panels
+            for target in panel["targets"]
+        ]
+        files = [Path(cluster.path, "panels.yml"), DEPLOY / "prometheus/alerts.yml"]
+        files[0].write_text(json.dumps({"groups": [{"name": "panels", "rules": rules}]}))
+        run(PROMTOOL, "check", "rules", *files)
+        run(PROMTOOL, "check", "config", "--syntax-only", DEPLOY / "prometheus/prometheus.yml")
+        named = {name for file in files for name in re.findall(r"\b(?:flotilla|process)_\w+", file.read_text())}
+
+        def complete_pages():
+            pages = [
+                run(
+                    "curl",
+                    "-fsS",
+                    "--noproxy",
+                    "*",
+                    "--cacert",
+                    f"{cluster.certs}/ca.crt",
+                    f"https://127.0.0.1:{port}/metrics",
+                )
+                for port in ports[:3]
+            ]
+            missing = named - set(re.findall(r"^\w+", "".join(pages), re.M))
+            require(not missing, f"no node has {missing}")
+            return pages
+
+        for page in wait_for("every named metric", complete_pages, 30):
+            run(PROMTOOL, "check", "metrics", input=page)
