@@ -38,4 +38,4 @@ def export_and_dump_import_exactly(engine):
 
         rows = "".join(f"k{number % 3},{number}{'x' * 600_000}\n" for number in range(6))
         target.run("kv", "import", "-", stdin=f"key,value\n{rows}".encode())
-        require([value[0] for value in target.contents().values()] == list("345"), "the last record of a key did not win")
+        require([value[0] for value in target.contents().values()] == list("345"), "an earlier record won")

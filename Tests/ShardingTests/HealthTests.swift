@@ -31,7 +31,8 @@ import Testing
             #expect(degraded.problems.map(\.subject) == ["db2:5001 (group 1)"])
             #expect((0..<3).map { degraded.refusalToStop("db\($0):5001") == nil } == [false, false, true])
         }
-        #expect(group(1, earlier: group(1)) { $0?.commitIndex = 90_000 }.problems.isEmpty)
+        let busy = group(1, earlier: group(1)) { $0?.commitIndex = 90_000 }
+        #expect(busy.problems.isEmpty)
     }
 
     @Test(arguments: 1...10) func leadersSpreadOnceAndStay(groupCount: Int) {

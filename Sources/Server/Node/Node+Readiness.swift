@@ -1,3 +1,4 @@
+internal import FlotillaAuth
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftHost
@@ -12,6 +13,7 @@ extension Node {
         if let failure { return [failure.description] }
         let own: NodeStatus = status
         if let problem = own.participationProblem { return [problem] }
+        guard access.authorizer.isConfirmed else { return [Authorizer.unconfirmed.message] }
         let leader: NodeStatus? =
             own.role == .leader ? own : await statusCalls.status(of: own.leaderAddress, isBrief: true)
         guard let leader, leader.role == .leader, leader.gid == own.gid else { return ["the leader does not respond"] }
