@@ -18,7 +18,7 @@ static char *variable;
 // more: another one, which Swift doesn't read, makes room.
 __attribute__((constructor(101))) static void wantCrashReports(void) {
     static const char name[] = "/swift-backtrace";
-    static char wanted[] = "SWIFT_BACKTRACE=enable=yes";
+    static char wanted[PATH_MAX + 128] = "SWIFT_BACKTRACE=enable=yes";
     char path[PATH_MAX + sizeof name];
     ssize_t length = readlink("/proc/self/exe", path, PATH_MAX - 1);
     if (length <= 0) return;
@@ -27,6 +27,8 @@ __attribute__((constructor(101))) static void wantCrashReports(void) {
     if (end == NULL) return;
     memcpy(end, name, sizeof name);
     if (access(path, X_OK) != 0) return;
+    // Swift searches beside argv[0], which misses the file behind a symbolic link or PATH. Commas separate its settings.
+    if (strchr(path, ',') == NULL) strcat(strcat(wanted, ",swift-backtrace="), path);
     char **other = NULL;
     for (char **each = environ; *each != NULL; each++) {
         if (strncmp(*each, "SWIFT_BACKTRACE=", 16) == 0) return;
