@@ -20,12 +20,12 @@ public struct CommandBatch: Sendable, Equatable {
         self.rest = rest
     }
 
-    public var count: Int { rest.count + 1 }
+    @inlinable public var count: Int { rest.count + 1 }
     public var traits: CommandTraits { rest.reduce(first.traits) { $0.union($1.traits) } }
-    public var isRead: Bool { first.isRead && rest.allSatisfy { $0.isRead } }
+    @inlinable public var isRead: Bool { first.isRead && rest.allSatisfy { $0.isRead } }
     public var payloadBytes: Int { rest.reduce(first.payloadBytes) { $0 + $1.payloadBytes } }
 
-    public subscript(index: Int) -> Transaction { index == 0 ? first : rest[index - 1] }
+    @inlinable public subscript(index: Int) -> Transaction { index == 0 ? first : rest[index - 1] }
 
     /// Keeps the first `count` transactions, and at least one.
     public mutating func truncate(to count: Int) {

@@ -20,7 +20,7 @@ extension Transaction {
     }
 
     /// - Parameter stepsMax: bounds the memory that untrusted input can allocate.
-    public init(from reader: inout ByteReader, stepsMax: Int = .max) throws(CodingError) {
+    public convenience init(from reader: inout ByteReader, stepsMax: Int = .max) throws(CodingError) {
         let flags: UInt8 = try reader.byte()
         let guardCount: Int = try reader.count()
         guard flags <= 3, guardCount <= stepsMax else { throw CodingError("transaction") }

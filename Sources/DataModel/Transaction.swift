@@ -1,13 +1,15 @@
 public import Keyspace
 
 /// Commands on keys of one slot that execute atomically and in order.
-public struct Transaction: Sendable {
+///
+/// It is an immutable class, so that passing it between stages costs one reference count.
+public final class Transaction: Sendable {
     /// The released request type that the transaction came from. It selects the log encoding and the response type.
     public enum Form: Sendable { case transaction, get, put, append, delete, compareAndSet }
 
-    public private(set) var commands: [any KeyCommand]
+    public let commands: [any KeyCommand]
     /// Preconditions. If one fails, no command runs.
-    public var guards: [KeyGuard]
+    public let guards: [KeyGuard]
     /// The first command's key, which routes the transaction.
     public let key: [UInt8]
     public let slot: Int
@@ -17,9 +19,14 @@ public struct Transaction: Sendable {
     public let traits: CommandTraits
     /// Aborts at the first command that fails.
     public let isAllOrNothing: Bool
-    public internal(set) var form: Form = .transaction
+    public let form: Form
 
-    public init(_ commands: [any KeyCommand], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
+    public convenience init(_ commands: [any KeyCommand], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
+        self.init(commands, form: .transaction, isAllOrNothing: isAllOrNothing, guards: guards)
+    }
+
+    init(_ commands: [any KeyCommand], form: Form, isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
+        self.form = form
         var traits: CommandTraits = guards.isEmpty ? [] : .logged
         var bytes: Int = guards.reduce(0) { $0 + $1.key.count + $1.condition.operandBytes + 16 }
         for command in commands {
@@ -35,24 +42,39 @@ public struct Transaction: Sendable {
         slot = Slot.of(key)
     }
 
+    /// The same as one `GetString`, without its dynamic calls.
+    public init(get key: [UInt8], form: Form = .get) {
+        commands = [GetString(key)]
+        guards = []
+        self.key = key
+        slot = Slot.of(key)
+        payloadBytes = key.count + 16
+        traits = GetString(key).traits
+        isAllOrNothing = false
+        self.form = form
+    }
+
     /// It needs no log entry.
-    public var isRead: Bool { traits.isDisjoint(with: [.writes, .logged]) }
+    @inlinable public var isRead: Bool { traits.isDisjoint(with: [.writes, .logged]) }
 
     /// It has exactly one result per command, so it can be part of a `CommandBatch`.
-    public var isBatchable: Bool {
+    @inlinable public var isBatchable: Bool {
         form == .transaction && guards.isEmpty && !isAllOrNothing && !traits.contains(.prefix)
     }
 
     public var isInOneSlot: Bool {
+        if commands.count == 1, guards.isEmpty, commands[0].destination == nil { return true }
         func isInSlot(_ other: [UInt8]) -> Bool { other == key || Slot.of(other) == slot }
         return commands.allSatisfy { isInSlot($0.key) && $0.destination.map(isInSlot) != false }
             && guards.allSatisfy { isInSlot($0.key) }
     }
 
-    public mutating func adjustExpiries(_ adjust: (KeyLifetime) -> KeyLifetime) {
-        for index in commands.indices {
-            if let expiry = commands[index].expiry { commands[index].expiry = adjust(expiry) }
+    public func adjustingExpiries(_ adjust: (KeyLifetime) -> KeyLifetime) -> Transaction {
+        var adjusted: [any KeyCommand] = commands
+        for index in adjusted.indices {
+            if let expiry = adjusted[index].expiry { adjusted[index].expiry = adjust(expiry) }
         }
+        return Transaction(adjusted, form: form, isAllOrNothing: isAllOrNothing, guards: guards)
     }
 
     /// Describes a violated limit. For the commands that `KvTransaction` can express, it agrees with `KvTransaction.flaw`.

@@ -99,8 +99,9 @@ extension KeyAnswer {
         switch self {
         case .absent, .done, .refused: 1
         case .length, .number: 9
-        case .value(let value, let expiry, _): value.count + (expiry == nil ? 16 : 26)
-        case .pairs: payloadBytes
+        case .value(let value, let expiry, let version) where value.count < 128:
+            value.count + 4 + (64 - version.leadingZeroBitCount) / 7 + (expiry == nil ? 0 : 10)
+        case .value, .pairs: payloadBytes + 2
         }
     }
 }

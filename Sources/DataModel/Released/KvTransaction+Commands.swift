@@ -3,7 +3,7 @@ public import Keyspace
 // Translates the released transaction API. New commands do not appear here.
 
 extension Transaction {
-    public init(_ released: KvTransaction) {
+    public convenience init(_ released: KvTransaction) {
         self.init(released.steps.map { $0.command }, isAllOrNothing: released.isAllOrNothing, guards: released.guards)
     }
 }

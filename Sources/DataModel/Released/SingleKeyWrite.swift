@@ -66,23 +66,20 @@ struct SingleKeyWrite: KeyCommand {
 }
 
 extension Transaction {
-    public init(get key: [UInt8]) {
-        self.init([GetString(key)])
-        form = .get
-    }
 
-    public init(key: [UInt8], _ operation: KeyOperation) {
-        self.init([SingleKeyWrite(key: key, operation: operation)])
+    public convenience init(key: [UInt8], _ operation: KeyOperation) {
+        let form: Form
         switch operation {
         case .put: form = .put
         case .append: form = .append
         case .delete: form = .delete
         case .compareAndSet: form = .compareAndSet
         }
+        self.init([SingleKeyWrite(key: key, operation: operation)], form: form)
     }
 
     /// Decodes a single-key write.
-    public init(key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
+    public convenience init(key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
         func blob(_ reader: inout ByteReader) throws(CodingError) -> [UInt8] { try reader.blob() }
         let operation: KeyOperation
         switch try reader.byte() {

@@ -145,7 +145,7 @@ public struct Conversation: Sendable {
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
     public mutating func decodeGet(_ key: [UInt8]) -> Turn {
         lastCommand = "get"
-        return .take(Transaction([GetString(key)]), nil, Reading(of: Command.value))
+        return .take(Transaction(get: key, form: .transaction), nil, Reading(of: Command.value))
     }
 
     /// Of what it keeps until a transaction is carried out.

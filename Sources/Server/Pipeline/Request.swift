@@ -26,6 +26,8 @@ final class Request: @unchecked Sendable {
     let sink: any ResponseSink
     /// It needs no log entry.
     let isRead: Bool
+    /// The transaction of a batch that has only one. Stages use it to avoid copying `operation`.
+    let single: Transaction?
     @exclusivity(unchecked) var operation: Operation
     /// Without a session, a retry executes again.
     @exclusivity(unchecked) var session: SessionStamp?
@@ -41,6 +43,7 @@ final class Request: @unchecked Sendable {
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 
+    @inline(__always)
     init(_ operation: Operation, session: SessionStamp? = nil, forwards: Bool, id: UInt64, sink: any ResponseSink) {
         self.operation = operation
         self.session = session
@@ -49,9 +52,9 @@ final class Request: @unchecked Sendable {
         caller = sink.caller(of: id)
         routing = forwards ? .localFirst : .direct
         switch operation {
-        case .execute(let batch): isRead = batch.isRead
-        case .scan, .listSessions: isRead = true
-        case .closeSession, .clear: isRead = false
+        case .execute(let batch): (isRead, single) = (batch.isRead, batch.count == 1 ? batch.first : nil)
+        case .scan, .listSessions: (isRead, single) = (true, nil)
+        case .closeSession, .clear: (isRead, single) = (false, nil)
         }
         self.session?.origin = caller.origin.rawValue
     }
@@ -61,6 +64,7 @@ final class Request: @unchecked Sendable {
     /// Returns the first transaction's refusal. If a later one is refused, the batch is cut before it.
     @inline(__always)
     func checkTransactions(_ refusal: (Transaction) -> KvError?) -> KvError? {
+        if let single { return refusal(single) }
         guard case .execute(let batch) = operation else { return nil }
         if let error = refusal(batch.first) { return error }
         if let index = batch.rest.firstIndex(where: { refusal($0) != nil }) { truncate(to: index + 1) }

@@ -17,6 +17,7 @@ extension RequestPipeline {
 
     private func checkLimits(_ request: Request) -> KvError? {
         if let message = request.session?.flaw { return KvError(.invalidArgument, message) }
+        if let single = request.single { return single.validationError.map { KvError(.invalidArgument, $0) } }
         switch request.operation {
         case .execute: return request.checkTransactions { $0.validationError.map { KvError(.invalidArgument, $0) } }
         case .closeSession(_, let token) where token.count != SessionStamp.tokenBytes:

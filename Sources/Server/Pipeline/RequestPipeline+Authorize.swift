@@ -4,7 +4,8 @@ internal import Keyspace
 
 /// Authorize stage: checks the caller's current rights for every key, and keeps each user's sessions apart.
 extension RequestPipeline {
-    func authorize(_ request: Request) -> KvError? {
+    func authorize(_ request: Request, in submission: inout Submission) -> KvError? {
+        if submission.unrestricted === request.caller, request.onBehalfOf == nil { return nil }
         var principal: Principal = request.caller.principal
         var isForwarded: Bool = false
         // Only a node may speak for a user.
@@ -12,6 +13,7 @@ extension RequestPipeline {
         let rights: Rights
         do { rights = try access.authorizer.keyRights(of: principal) } catch { return error }
         if !rights.isAdmin, let refusal = refusal(of: request, rights) { return refusal }
+        if rights.isAdmin, !isForwarded, rights.sessionMask == nil { submission.unrestricted = request.caller }
         // The forwarding node has already applied the mask.
         if !isForwarded, let mask = rights.sessionMask { apply(mask, to: request) }
         return nil

@@ -22,6 +22,7 @@ extension RequestPipeline: KvHandler {
         submit(&submission)
     }
 
+    @inline(__always)
     private func decode(_ request: KvRequest, _ sink: any ResponseSink, budget: inout Int) throws(KvError) -> Request {
         let operation: Request.Operation
         var session: SessionStamp?

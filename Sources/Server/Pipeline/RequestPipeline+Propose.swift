@@ -55,7 +55,7 @@ extension RequestPipeline {
         switch result {
         case .applied(_, .key(let written)): reply(to: request, .written(written))
         case .applied(_, .transacted(let outcome)):
-            reply(to: request, .transacted(request.batch?.count == 1 ? outcome : withoutPadding(outcome, in: group)))
+            reply(to: request, .transacted(request.single != nil ? outcome : withoutPadding(outcome, in: group)))
         case .applied(_, .stepped): reply(to: request, .written(.put))
         case .applied(_, .cleared(let last)):
             reply(to: request, .page(pairs: last.map { [KvPair(key: $0, value: [])] } ?? [], more: last != nil))

@@ -47,14 +47,23 @@ extension RequestPipeline {
         throws(EngineError) -> Result<KvResponse.Result, KeyRefusal>?
     {
         guard let shardCount = try group.shardCount(in: reader) else { return .failure(.wrongGroup(shard: 0)) }
+        if let get = request.single, get.form == .get {
+            // Its response holds only the value, so it needs no list of results.
+            let shard: ShardID = get.shard(of: shardCount)
+            switch try reader.record(of: get.key, in: shard) {
+            case .failure(let refusal): return .failure(refusal)
+            case .success(let record):
+                if mayWait, let expiry = record?.end, try expiry <= reader.time(of: shard, at: group.node.host?.time) {
+                    return nil
+                }
+                return .success(.value(record?.value))
+            }
+        }
         switch request.operation {
         case .execute(let batch):
             switch try reader.read(batch, shardCount: shardCount, mayWait: mayWait, clock: { group.node.host?.time }) {
             case .needsNewerLogTime: return nil
             case .refused(let refusal): return .failure(refusal)
-            case .done(let outcome) where batch.first.form == .get:
-                guard case .value(let value, _, _) = outcome.answers[0] else { return .success(.value(nil)) }
-                return .success(.value(value))
             case .done(var outcome):
                 if batch.count == 1, outcome.answers.contains(.absent), group.node.isAtNewestVersion {
                     outcome.readVersion = try reader.readVersion(of: batch.first.shard(of: shardCount))
@@ -68,7 +77,8 @@ extension RequestPipeline {
                 return nil
             }
             return try reader.scan(
-                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly, withExpiry: scan.withExpiry,
+                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
+                withExpiry: scan.withExpiry,
                 bytesMax: Self.pageBytesMax
             ).map { .page(pairs: $0.pairs, more: $0.more) }
         case .listSessions(let page):

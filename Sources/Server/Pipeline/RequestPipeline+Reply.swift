@@ -24,6 +24,7 @@ extension RequestPipeline {
                 transaction.commands[Int(now % UInt64(transaction.commands.count))].key
             }
         }
+        if let single = request.single { return record(single) }
         switch request.operation {
         case .execute(let batch):
             record(batch.first)

@@ -30,7 +30,7 @@ extension RequestPipeline {
             return true
         }
         let refusal: KvError? =
-            if case .execute = request.operation {
+            if request.single == nil, case .execute = request.operation {
                 request.checkTransactions { fencing(of: group.shard(of: $0), in: group) }
             } else { fencing(of: request.shard, in: group) }
         if let refusal {

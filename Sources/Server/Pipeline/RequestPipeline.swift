@@ -18,6 +18,8 @@ final class RequestPipeline: Sendable {
         /// One for each entry.
         var writes: [Request] = []
         var reads: [Request] = []
+        /// The last caller that was found to need neither key checks nor a session mask.
+        var unrestricted: Caller?
     }
 
     /// `nil` on a controller node, which only forwards.
@@ -44,7 +46,7 @@ final class RequestPipeline: Sendable {
     func process(_ request: Request, in submission: inout Submission) -> Bool {
         request.start = submission.start
         locate(request)
-        if let error = authorize(request) ?? admit(request) {
+        if let error = authorize(request, in: &submission) ?? admit(request) {
             reply(to: request, .failed(error))
             return true
         }

@@ -68,7 +68,7 @@ extension GroupMachine {
             }
         }
         var transaction: Transaction = logged
-        if plant == .ignoresGuards { transaction.guards = [] }
+        if plant == .ignoresGuards { transaction = Transaction(logged.commands, isAllOrNothing: logged.isAllOrNothing) }
         if version >= .v3 {
             guard try stayedAbsent(transaction.guards, at: place, context) else {
                 return .success(KvOutcome([], time: place.now, isCarriedOut: false))

@@ -28,9 +28,7 @@ package struct TimeBounds: Sendable, Equatable {
     /// Rewrites a transaction's expiries for a shard whose clock shows `now`, so that none comes early in true time.
     package func adjust(_ transaction: Transaction, at now: Milliseconds) -> Transaction {
         guard now != latest else { return transaction }
-        var adjusted: Transaction = transaction
-        adjusted.adjustExpiries { adjust($0, at: now) }
-        return adjusted
+        return transaction.adjustingExpiries { adjust($0, at: now) }
     }
 
     private func adjust(_ expiry: KeyLifetime, at now: Milliseconds) -> KeyLifetime {
