@@ -43,7 +43,7 @@ private func tell(_ words: [[UInt8]], _ conversation: inout Conversation, _ answ
     let version = conversation.version
     switch turn {
     case .say(let value): check(value, version)
-    case .silence, .ask, .kill: break
+    case .silence, .ask, .kill, .logIn: break
     case .complete(let reading): check(reading(KvOutcome([], time: 0)), version)
     case .take(let transaction, _, let reading):
         // What a store would refuse is no business of the protocol's.
