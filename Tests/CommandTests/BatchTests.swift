@@ -56,7 +56,7 @@ import Testing
 
     @Test func whatIsNoOperationSaysWhichThereAre() {
         for line in [
-            "get", "get a b", "put k", "cas k a",  "\u{1b}[2J", String(repeating: "x", count: 500),
+            "get", "get a b", "put k", "cas k a", "\u{1b}[2J", String(repeating: "x", count: 500),
         ] {
             do throws(BatchOperation.Mistake) {
                 let operation = try operation(line)
@@ -139,26 +139,30 @@ import Testing
         #expect(ScanRange(prefix: [0xff]).end == [])
     }
 
-    @Test(arguments: [#"put "my key" "my value""#, "put t\tJohn Smith", "put\tk v", "put “a b” c", "put a 1\rput b 2", "put a\u{a0}b c", "put  a b"])
-func ambiguousLinesAreRefusedByBothCommands(line: String) {
-#expect(throws: BatchOperation.Mistake.self) { try operation(line) }
-#expect(throws: TransactionText.Mistake.self) { try TransactionText(Array(line.utf8)) }
-}
+    @Test(arguments: [
+        #"put "my key" "my value""#, "put t\tJohn Smith", "put\tk v", "put “a b” c", "put a 1\rput b 2",
+        "put a\u{a0}b c", "put  a b",
+    ])
+    func ambiguousLinesAreRefusedByBothCommands(line: String) {
+        #expect(throws: BatchOperation.Mistake.self) { try BatchOperation(Array(line.utf8)) }
+        #expect(throws: TransactionText.Mistake.self) { try TransactionText(Array(line.utf8)) }
+    }
 
-@Test func byteOrderMarkCaseAndCommentsAreAccepted() throws {
-#expect(try operation("\u{feff}PUT k \"v\"") == .put([0x6B], [0x22, 0x76, 0x22]))
-for line in ["", " \t", "  # put k v"] { #expect(try operation(line) == nil) }
-}
+    @Test func byteOrderMarkCaseAndCommentsAreAccepted() throws {
+        #expect(try BatchOperation(Array("\u{feff}PUT k \"v\"".utf8)) == .put([0x6B], [0x22, 0x76, 0x22]))
+        for line in ["", " \t", "  # put k v"] { #expect(try BatchOperation(Array(line.utf8)) == nil) }
+    }
 
-@Test func quotingIsOptIn() throws {
-let line = #"put  "a \"\x00\n" 'b \n' "#
-#expect(try BatchOperation(Array(line.utf8), isQuoted: true) == .put(Array("a \"\0\n".utf8), Array(#"b \n"#.utf8)))
-for line in ["put a b c", #"put "a b"#, #"put "a"b c"#, #"put a "\q""#] {
-#expect(throws: BatchOperation.Mistake.self) { try BatchOperation(Array(line.utf8), isQuoted: true) }
-}
-}
+    @Test func quotingIsOptIn() throws {
+        let line = #"put  "a \"\x00\n" 'b \n' "#
+        #expect(
+            try BatchOperation(Array(line.utf8), isQuoted: true) == .put(Array("a \"\0\n".utf8), Array(#"b \n"#.utf8)))
+        for line in ["put a b c", #"put "a b"#, #"put "a"b c"#, #"put a "\q""#] {
+            #expect(throws: BatchOperation.Mistake.self) { try BatchOperation(Array(line.utf8), isQuoted: true) }
+        }
+    }
 
-// MARK: - kv txn
+    // MARK: - kv txn
 
     @Test func aTransactionIsItsConditionsAndItsSteps() throws {
         func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
@@ -179,7 +183,7 @@ for line in ["put a b c", #"put "a b"#, #"put "a"b c"#, #"put a "\q""#] {
         for (text, sentence) in [
             ("", "no step"), ("if a 1\n", "no step"), ("get a\nget a b\n", "line 2, \"get a b\""),
             ("add a 1.5x", "line 1"), ("if-version a b", "line 1"), ("list a b", "line 1"),
-            ("put-for soon a v", "line 1"),  ("put a", "line 1"),
+            ("put-for soon a v", "line 1"), ("put a", "line 1"),
         ] {
             do throws(TransactionText.Mistake) {
                 _ = try TransactionText(Array(text.utf8))
