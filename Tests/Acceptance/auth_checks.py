@@ -10,7 +10,7 @@ import redis
 from auth_cluster import PASSWORD, AuthCluster, Redis, basic
 from browser_checks import pages
 from checks import check
-from harness import Cluster, require, wait_for
+from harness import Cluster, Writers, require, wait_for
 from restore_checks import restore
 from rpc import kv_pb2
 
@@ -20,7 +20,9 @@ GET = {"get": {"key": b"a/1"}}
 
 def require_replies(replies, *expected):
     """Errors are compared by their first word."""
-    require([reply.split()[0] if isinstance(reply, str) else reply for reply in replies] == list(expected), f"{replies}")
+    require(
+        [reply.split()[0] if isinstance(reply, str) else reply for reply in replies] == list(expected), f"{replies}"
+    )
 
 
 @check(["rocksdb"], waits=True)
@@ -44,24 +46,59 @@ def auth_passwords_revocation_and_audit(engine):
         cluster.refuses("wrong user name or password", "kv", "get", "a/1", env={**KIM, "FLOTILLA_PASSWORD": "guess"})
         cluster.refuses("not a valid name", "role", "add", "x\nforged")
         require(cluster.kv("admin", login=basic("kim", "guess"), **GET)[0] == "UNAUTHENTICATED", "the certificate won")
-        require(cluster.kv("anonymous", login=basic("kim"), put={"key": b"a/big", "value": bytes(3 << 20)})[0] == "OK", "large put")
-        stock = redis.Redis("127.0.0.1", node.resp_port, username="kim", password=PASSWORD, ssl=True, ssl_ca_certs=cluster.ca)
+        require(
+            cluster.kv("anonymous", login=basic("kim"), put={"key": b"a/big", "value": bytes(3 << 20)})[0] == "OK",
+            "large put",
+        )
+        stock = redis.Redis(
+            "127.0.0.1", node.resp_port, username="kim", password=PASSWORD, ssl=True, ssl_ca_certs=cluster.ca
+        )
         require(stock.acl_whoami() == "kim", "ACL WHOAMI")
 
         client = Redis(cluster, "anonymous")
         require_replies(
             client.pipeline(
-                ("GET", "a/1"), ("AUTH", "kim", "guess"), ("AUTH", "x\nforged", "x"), ("AUTH", "shared-secret"), ("GET", "a/1"),
-                ("SET", "a/2", 1), ("AUTH", "kim", PASSWORD), ("MSET", "a/2", 1, "b", 1), ("MULTI",), ("SET", "a/2", 1),
-                ("GET", "b"), ("EXEC",), ("GET", "b"), ("INCR", "a/2"), ("RESET",), ("GET", "a/1")),
-            "NOAUTH", "WRONGPASS", "WRONGPASS", b"OK", b"v", "NOPERM", b"OK", "NOPERM", b"OK", b"QUEUED", "NOPERM", "EXECABORT",
-            "NOPERM", 1, b"RESET", "NOAUTH")
+                ("GET", "a/1"),
+                ("AUTH", "kim", "guess"),
+                ("AUTH", "x\nforged", "x"),
+                ("AUTH", "shared-secret"),
+                ("GET", "a/1"),
+                ("SET", "a/2", 1),
+                ("AUTH", "kim", PASSWORD),
+                ("DEL", "a/1", "b"),
+                ("MULTI",),
+                ("SET", "a/2", 1),
+                ("GET", "b"),
+                ("EXEC",),
+                ("GET", "b"),
+                ("INCR", "a/2"),
+                ("RESET",),
+                ("GET", "a/1"),
+            ),
+            "NOAUTH",
+            "WRONGPASS",
+            "WRONGPASS",
+            b"OK",
+            b"v",
+            "NOPERM",
+            b"OK",
+            "NOPERM",
+            b"OK",
+            b"QUEUED",
+            "NOPERM",
+            "EXECABORT",
+            "NOPERM",
+            1,
+            b"RESET",
+            "NOAUTH",
+        )
         require(b"proto" in client("HELLO", 2, "AUTH", "kim", PASSWORD), "HELLO AUTH")
         require(b"user kim on %R~a/* %W~a/*" in Redis(cluster, "admin")("ACL", "LIST"), "ACL LIST")
 
         requests = queue.Queue()
         stream = cluster.channel("anonymous", node).stream_stream("/flotilla.v1.Kv/Session")(
-            iter(requests.get, None), metadata=[("authorization", basic("kim"))], timeout=120)
+            iter(requests.get, None), metadata=[("authorization", basic("kim"))], timeout=120
+        )
 
         def open_connections_get(redis_reply, grpc_error):
             require_replies([client("GET", "a/1")], redis_reply)
@@ -77,26 +114,54 @@ def auth_passwords_revocation_and_audit(engine):
         open_connections_get("NOPERM", "permission denied")
         # The documented recovery of a lost password.
         certificate, key = cluster.files("node")
-        cluster.run("user", "passwd", "kim", "--new-password-file", "/dev/stdin", "--tls-cert", certificate, "--tls-key", key,
-                    stdin=b"second-secret")
+        cluster.run(
+            "user",
+            "passwd",
+            "kim",
+            "--new-password-file",
+            "/dev/stdin",
+            "--tls-cert",
+            certificate,
+            "--tls-key",
+            key,
+            stdin=b"second-secret",
+        )
         open_connections_get("NOAUTH", "authentication failed")
         requests.put(None)
-        require(cluster.kv("anonymous", login=basic("kim"), **GET)[0] == "UNAUTHENTICATED", "the old password is cached")
+        require(
+            cluster.kv("anonymous", login=basic("kim"), **GET)[0] == "UNAUTHENTICATED", "the old password is cached"
+        )
         require_replies([client("AUTH", "kim", "second-secret")], b"OK")
 
         call = cluster.channel("anonymous", node).unary_unary("/flotilla.v1.Auth/WhoAmI")
-        guesses = [call.future(b"", timeout=60, metadata=[("authorization", basic("kim", f"guess{n}"))]) for n in range(20)]
+        guesses = [
+            call.future(b"", timeout=60, metadata=[("authorization", basic("kim", f"guess{n}"))]) for n in range(20)
+        ]
         require(any("too many failed logins" in guess.details() for guess in guesses), "guesses are not limited")
 
         text = str(Redis(cluster, "admin")("SLOWLOG", "GET", -1)) + controller.log_text() + node.log_text()
         for stopped in cluster.nodes:
             stopped.kill()
-            text += cluster.run("snapshot", "log", "--db", stopped.directory).decode()
-        for line in ['event=admin user="admin" address=127.0.0.1 action="Auth/Change" request="auth enable" result="ok"',
-                     'event=admin user="(node)"', 'action="Controller/Join"', 'action="acl|list"', 'event=denied user="kim"',
-                     'event=login-failed user="kim"', "changeAuth", "storePolicy"]:
+            text += cluster.run("snapshot", "log", stopped.directory).decode()
+        for line in [
+            'event=admin user="admin" address=127.0.0.1 action="Auth/Change" request="auth enable" result="ok"',
+            'event=admin user="(node)"',
+            'action="Controller/Join"',
+            'action="acl|list"',
+            'event=denied user="kim"',
+            'event=login-failed user="kim"',
+            "changeAuth",
+            "storePolicy",
+        ]:
             require(line in text, f"{line} is not logged")
-        for secret in ["horse", "-secret", "guess", "\nforged", basic("kim"), base64.b64encode(PASSWORD.encode()).decode()]:
+        for secret in [
+            "horse",
+            "-secret",
+            "guess",
+            "\nforged",
+            basic("kim"),
+            base64.b64encode(PASSWORD.encode()).decode(),
+        ]:
             require(secret not in text, f"{secret!r} is logged")
 
 
@@ -105,6 +170,13 @@ def auth_holds_without_the_controller(engine):
     with AuthCluster(engine, replicas=3).up() as cluster:
         controller, *members = cluster.nodes
         late = members[2]
+        # A group without any stored policy must also come back.
+        for node in cluster.nodes:
+            node.kill()
+        for node in members:
+            node.start()
+        wait_for("an open group", lambda: any(cluster.kv("admin", node, **GET)[0] == "OK" for node in members))
+        controller.start()
         cluster.add_user("kim", "--read", "a/")
         late.kill()
         cluster.leader(100)
@@ -124,7 +196,10 @@ def auth_holds_without_the_controller(engine):
         def is_enforced():
             codes = [cluster.kv("anonymous", node, **GET)[0] for node in running]
             assert "OK" not in codes, "an anonymous read succeeded"
-            return set(codes) == {"UNAUTHENTICATED"} and any(cluster.kv("kim", node, **GET)[0] == "OK" for node in running)
+            return set(codes) == {"UNAUTHENTICATED"} and any(
+                cluster.kv("kim", node, **GET)[0] == "OK" for node in running
+            )
+
         wait_for("the group to enforce its stored rules", is_enforced)
 
         # A node that missed the push, and has no leader, polls the controller.
@@ -166,6 +241,31 @@ def auth_covers_new_groups_and_restored_backups(engine):
 
 
 @check(["rocksdb"])
+def auth_is_enabled_under_load_and_survives_a_migration(engine):
+    with AuthCluster(engine, groups=(100, 101), shards=2) as cluster:
+        cluster.up()
+        cluster.add_user("kim", "--read-write", "writer", password=PASSWORD)
+        admin = dict(cluster.client_environment)
+        cluster.client_environment |= KIM
+        with Writers(cluster, count=4, rest=0.02) as writers:
+            cluster.client_environment = admin
+
+            def wait_for_writes():
+                before = max(writers.acknowledged)
+                wait_for("writes", lambda: any(writers.failed) or min(writers.acknowledged) > before)
+
+            wait_for_writes()
+            cluster.enable()
+            for shard in (0, 1):
+                cluster.move(shard, 101)
+            cluster.wait_settled()
+            cluster.group(101)[0].kill()
+            cluster.start()
+            wait_for_writes()
+        writers.verify()
+
+
+@check(["rocksdb"])
 def auth_needs_tls(engine):
     with Cluster(engine, groups=(), controllers=1) as cluster:
         cluster.start()
@@ -181,20 +281,27 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
             cluster.add_user(name, *permissions, password=PASSWORD)
         cluster.enable()
         with cluster.dashboard() as port:
+
             def get(user, path, body=None):
                 return cluster.https("anonymous", port, path, user and basic(user), body)
 
             def is_hot():
                 Redis(cluster, "admin").pipeline(*[("GET", "hidden")] * 500)
                 return b"hidden" in get("root", "/api/metrics").read()
+
             wait_for("a hot key", is_hot)
             stream = get("kim", "/api/stream")
-            seen = [get("kim", "/api/metrics").read(), get("kim", "/api/dashboard").read(), stream.readline() + stream.readline()]
+            seen = [
+                get("kim", "/api/metrics").read(),
+                get("kim", "/api/dashboard").read(),
+                stream.readline() + stream.readline(),
+            ]
             require(all(b"hotKeys" in body and b"hidden" not in body for body in seen), "a hot key is visible")
 
             views = "dashboard topology metrics moves events history stream shards/0/content plan?join=7=127.0.0.1:1".split()
             for path, body, expected in [
-                ("/healthz", None, [200] * 5), ("/", None, [401, 401, 403, 200, 200]),
+                ("/healthz", None, [200] * 5),
+                ("/", None, [401, 401, 403, 200, 200]),
                 *[(f"/api/{view}", None, [401, 401, 403, 200, 200]) for view in views],
                 *[(f"/api/keys/{read}", None, [401, 401, 200, 200, 200]) for read in ("get?key=a/1", "scan?prefix=a/")],
                 *[(f"/api/keys/{read}", None, [401, 401, 403, 403, 200]) for read in ("get?key=hidden", "scan")],
@@ -202,13 +309,17 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
             ]:
                 statuses = [get(user, path, body).status for user in (None, "nobody", "app", "kim", "root")]
                 require(statuses == expected, f"{path}: {statuses}")
-            require('user="root" address=127.0.0.1 action="Controller/Move"' in cluster.nodes[0].log_text(), "the move's user")
+            require(
+                'user="root" address=127.0.0.1 action="Controller/Move"' in cluster.nodes[0].log_text(),
+                "the move's user",
+            )
 
             cdp, page = pages()
             with cdp.Browser() as browser:
                 browser.call("Security.setIgnoreCertificateErrors", ignore=True)
                 browser.log_in("kim", PASSWORD)
                 page.open_page(browser, f"https://127.0.0.1:{port}/", "keys?prefix=a/")
+                browser.evaluate("document.getElementById('prefix').form.requestSubmit()")
                 page.has(browser, "#panel", "visible", 30)
                 require(browser.login_prompts == 1, f"{browser.login_prompts} login prompts")
 

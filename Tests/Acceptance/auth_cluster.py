@@ -33,8 +33,14 @@ class Redis:
     def __init__(self, cluster, identity, node=None):
         certificate, key = cluster.files(identity) or (None, None)
         self.connection = redis.SSLConnection(
-            host="127.0.0.1", port=(node or cluster.group(100)[0]).resp_port, ssl_ca_certs=cluster.ca,
-            ssl_certfile=certificate, ssl_keyfile=key, socket_timeout=30, parser_class=RawErrors)
+            host="127.0.0.1",
+            port=(node or cluster.group(100)[0]).resp_port,
+            ssl_ca_certs=cluster.ca,
+            ssl_certfile=certificate,
+            ssl_keyfile=key,
+            socket_timeout=30,
+            parser_class=RawErrors,
+        )
 
     def __call__(self, *words):
         return self.pipeline(words)[0]
@@ -54,7 +60,9 @@ class AuthCluster(Cluster):
     """An identity is "anonymous", "node", or the user that a client certificate names."""
 
     def __init__(self, engine, **options):
-        super().__init__(engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options})
+        super().__init__(
+            engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options}
+        )
         self.nodes = [MonitoredNode(node) for node in self.nodes]
         self.ca, self.channels = f"{self.certs}/ca.crt", {}
 
@@ -92,14 +100,17 @@ class AuthCluster(Cluster):
         if key not in self.channels:
             pems = [Path(path).read_bytes() for path in (self.ca, *reversed(self.files(identity)))]
             self.channels[key] = grpc.secure_channel(
-                node.address, grpc.ssl_channel_credentials(*pems), [("grpc.initial_reconnect_backoff_ms", 100)])
+                node.address, grpc.ssl_channel_credentials(*pems), [("grpc.initial_reconnect_backoff_ms", 100)]
+            )
         return self.channels[key]
 
     def call(self, identity, node, method, request=b"", login=None):
         """Returns the status code's name, and the response or the error message."""
         call = self.channel(identity, node).unary_stream(method if "." in method else f"/flotilla.v1.{method}")
         try:
-            return "OK", b"".join(call(request, timeout=30, wait_for_ready=True, metadata=login and [("authorization", login)]))
+            return "OK", b"".join(
+                call(request, timeout=30, wait_for_ready=True, metadata=login and [("authorization", login)])
+            )
         except grpc.RpcError as error:
             return error.code().name, error.details()
 
@@ -111,7 +122,11 @@ class AuthCluster(Cluster):
     def https(self, identity, port, path, login=None, body=None):
         headers = {"Authorization": login} if login else {}
         if body:
-            headers |= {"Origin": f"https://127.0.0.1:{port}", "X-Flotilla-Action": "move", "Content-Type": "application/json"}
+            headers |= {
+                "Origin": f"https://127.0.0.1:{port}",
+                "X-Flotilla-Action": "move",
+                "Content-Type": "application/json",
+            }
         connection = http.client.HTTPSConnection("127.0.0.1", port, context=self.context(identity), timeout=30)
         connection.request("POST" if body else "GET", path, body, headers)
         return connection.getresponse()
@@ -119,8 +134,19 @@ class AuthCluster(Cluster):
     @contextmanager
     def dashboard(self):
         """Yields its port."""
-        words = [PROGRAM, "dashboard", "--controllers", self.endpoints, "--port", "0", "--certs-dir", self.certs,
-                 "--update-interval", "300ms", "--allow-actions"]
+        words = [
+            PROGRAM,
+            "dashboard",
+            "--controllers",
+            self.endpoints,
+            "--port",
+            "0",
+            "--certs-dir",
+            self.certs,
+            "--update-interval",
+            "300ms",
+            "--allow-actions",
+        ]
         with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as process:
             try:
                 yield int(process.stdout.readline().rsplit(":", 1)[1])

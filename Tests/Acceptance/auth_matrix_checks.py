@@ -9,8 +9,11 @@ from harness import ROOT, require, wait_for
 from rpc import Session, peer_pb2
 
 USERS = {
-    "other": ["--read-write", "{t}b"], "reader": ["--read", "{t}a"], "writer": ["--write", "{t}a"],
-    "owner": ["--read-write", "{t}a"], "monitor": ["--monitor"],
+    "other": ["--read-write", "{t}b"],
+    "reader": ["--read", "{t}a"],
+    "writer": ["--write", "{t}a"],
+    "owner": ["--read-write", "{t}a"],
+    "monitor": ["--monitor"],
 }
 NODE = {"node"}
 ADMIN = NODE | {"admin"}
@@ -26,28 +29,47 @@ KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
 RPCS = [
     (USER, "Session Call WhoAmI Query Cluster"),
     (MONITOR, "Node Members"),
-    (ADMIN, "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate RebuildMap "
-            "Check ReadExport CloseExport TransferLeader"),
+    (
+        ADMIN,
+        "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
+        "RebuildMap Check ReadControllerState ReadExport CloseExport TransferLeader",
+    ),
 ]
 
 # K and S are keys of the prefix, and F is outside every prefix.
 REDIS = [
     (ANYONE, "RESET"),
-    (USER, "PING, ECHO x, HELLO, SELECT 0, READONLY, READWRITE, ASKING, TIME, INFO, WAIT 0 0, LOLWUT, UNWATCH, MULTI, EXEC, "
-           "DISCARD, ACL WHOAMI, CONFIG GET save, FLOTILLA.SESSION NEW, CLIENT ID, CLIENT INFO, CLIENT GETNAME, "
-           "CLIENT SETNAME x, CLIENT SETINFO LIB-VER 1, CLIENT REPLY ON, CLIENT NO-EVICT ON, CLIENT NO-TOUCH ON, "
-           "CLUSTER SLOTS, CLUSTER SHARDS, CLUSTER NODES, CLUSTER INFO, CLUSTER MYID, CLUSTER KEYSLOT F, COMMAND COUNT, "
-           "COMMAND LIST, COMMAND INFO get, COMMAND DOCS get, COMMAND GETKEYS get F"),
-    (READ, "GET K, MGET K S, STRLEN K, GETRANGE K 0 1, SUBSTR K 0 1, EXISTS K, TYPE K, TOUCH K, TTL K, PTTL K, EXPIRETIME K, "
-           "PEXPIRETIME K, OBJECT ENCODING K, WATCH K, KEYS {t}a*, SCAN 0 MATCH {t}a*"),
-    (WRITE, "SET K 1, SETNX K 1, SETEX K 99 1, PSETEX K 99 1, MSET K 1 S 1, MSETNX K 1 S 1, APPEND K 1, SETRANGE K 0 1, DEL K, "
-            "UNLINK K, EXPIRE K 99, PEXPIRE K 99, EXPIREAT K 1, PEXPIREAT K 1, PERSIST K"),
-    (BOTH, "SET K 1 GET, GETSET K 1, GETDEL K, GETEX K EX 99, INCR K, DECR K, INCRBY K 1, DECRBY K 1, INCRBYFLOAT K 1, "
-           "RENAME K S, RENAMENX K S, COPY K S"),
+    (
+        USER,
+        "PING, ECHO x, HELLO, SELECT 0, READONLY, READWRITE, ASKING, TIME, INFO, WAIT 0 0, LOLWUT, UNWATCH, "
+        "MULTI, EXEC, DISCARD, ACL WHOAMI, CONFIG GET save, FLOTILLA.SESSION NEW, CLIENT ID, CLIENT INFO, "
+        "CLIENT GETNAME, CLIENT SETNAME x, CLIENT SETINFO LIB-VER 1, CLIENT REPLY ON, CLIENT NO-EVICT ON, "
+        "CLIENT NO-TOUCH ON, CLUSTER SLOTS, CLUSTER SHARDS, CLUSTER NODES, CLUSTER INFO, CLUSTER MYID, "
+        "CLUSTER KEYSLOT F, COMMAND COUNT, COMMAND LIST, COMMAND INFO get, COMMAND DOCS get, "
+        "COMMAND GETKEYS get F",
+    ),
+    (
+        READ,
+        "GET K, MGET K S, STRLEN K, GETRANGE K 0 1, SUBSTR K 0 1, EXISTS K, TYPE K, TOUCH K, TTL K, PTTL K, "
+        "EXPIRETIME K, PEXPIRETIME K, OBJECT ENCODING K, WATCH K, KEYS {t}a*, SCAN 0 MATCH {t}a*",
+    ),
+    (
+        WRITE,
+        "SET K 1, SETNX K 1, SETEX K 99 1, PSETEX K 99 1, MSET K 1 S 1, MSETNX K 1 S 1, APPEND K 1, "
+        "SETRANGE K 0 1, DEL K, UNLINK K, EXPIRE K 99, PEXPIRE K 99, EXPIREAT K 1, PEXPIREAT K 1, PERSIST K",
+    ),
+    (
+        BOTH,
+        "SET K 1 GET, GETSET K 1, GETDEL K, GETEX K EX 99, INCR K, DECR K, INCRBY K 1, DECRBY K 1, "
+        "INCRBYFLOAT K 1, DELIFEQ K 1, RENAME K S, RENAMENX K S, COPY K S",
+    ),
     (MONITOR, "DBSIZE, CLIENT LIST, SLOWLOG LEN"),
-    (ADMIN, "MGET K F, MSET K 1 F 1, DEL K F, RENAME K F, RENAME F K, COPY K F, COPY F K, KEYS *, SCAN 0, RANDOMKEY, "
-            "CLUSTER GETKEYSINSLOT 1 1, CLUSTER COUNTKEYSINSLOT 1, SLOWLOG GET, SLOWLOG RESET, ACL USERS, ACL LIST, "
-            "CLIENT KILL ID 9999, CONFIG SET a b, FLUSHALL, FLUSHDB"),
+    (
+        ADMIN,
+        "MGET K F, MSET K 1 F 1, DEL K F, RENAME K F, RENAME F K, COPY K F, COPY F K, KEYS *, SCAN 0, "
+        "RANDOMKEY, CLUSTER GETKEYSINSLOT 1 1, CLUSTER COUNTKEYSINSLOT 1, SLOWLOG GET, SLOWLOG RESET, "
+        "ACL USERS, ACL LIST, CLIENT KILL ID 9999, CONFIG SET a b, FLUSHALL, FLUSHDB",
+    ),
 ]
 
 
@@ -57,17 +79,56 @@ def step(key=KEY, guards=(), **action):
 
 KV = [
     (USER, [{"close_session": {}, "session": bytes(16)}]),
-    (READ, [{"get": {"key": KEY}}, {"scan": {"start": b"{t}a", "end": b"{t}b"}}, step(read={}), step(list={"limit": 1}),
-            step(check={"if": {"present": True}})]),
-    (WRITE, [{"put": {"key": KEY}}, {"append": {"key": KEY}}, {"delete": {"key": KEY}}, step(set={}), step(delete={}),
-             step(append=b"1"), step(overwrite={}), step(limit={}), step(delete_all={"limit": 1}), step(delete_range={"limit": 1})]),
-    (BOTH, [{"compare_and_set": {"key": KEY, "expected": b"1"}}, step(set={"if": {"equal": b"1"}}), step(add=1),
-            step(add_decimal=b"1"), step(rename={"key": SECOND}), step(copy={"key": SECOND}),
-            step(set={}, guards=[{"key": KEY, "condition": {"present": True}}])]),
-    (ADMIN, [{"scan": {"start": b"{t}a"}}, {"list_sessions": {}}, step(b"{t}", list={"limit": 1}),
-             step(b"{t}", delete_all={"limit": 1}), step(FOREIGN, copy={"key": KEY}), step(rename={"key": FOREIGN}),
-             step(set={}, guards=[{"key": FOREIGN, "condition": {"equal": b"1"}}]),
-             {"get": {"key": FOREIGN}, "on_behalf_of": "admin"}]),
+    (
+        READ,
+        [
+            {"get": {"key": KEY}},
+            {"scan": {"start": b"{t}a", "end": b"{t}b"}},
+            step(read={}),
+            step(list={"limit": 1}),
+            step(check={"if": {"present": True}}),
+        ],
+    ),
+    (
+        WRITE,
+        [
+            {"put": {"key": KEY}},
+            {"append": {"key": KEY}},
+            {"delete": {"key": KEY}},
+            step(set={}),
+            step(delete={}),
+            step(append=b"1"),
+            step(overwrite={}),
+            step(limit={}),
+            step(delete_all={"limit": 1}),
+            step(delete_range={"limit": 1}),
+        ],
+    ),
+    (
+        BOTH,
+        [
+            {"compare_and_set": {"key": KEY, "expected": b"1"}},
+            step(set={"if": {"equal": b"1"}}),
+            step(add=1),
+            step(add_decimal=b"1"),
+            step(rename={"key": SECOND}),
+            step(copy={"key": SECOND}),
+            step(set={}, guards=[{"key": KEY, "condition": {"present": True}}]),
+        ],
+    ),
+    (
+        ADMIN,
+        [
+            {"scan": {"start": b"{t}a"}},
+            {"list_sessions": {}},
+            step(b"{t}", list={"limit": 1}),
+            step(b"{t}", delete_all={"limit": 1}),
+            step(FOREIGN, copy={"key": KEY}),
+            step(rename={"key": FOREIGN}),
+            step(set={}, guards=[{"key": FOREIGN, "condition": {"equal": b"1"}}]),
+            {"get": {"key": FOREIGN}, "on_behalf_of": "admin"},
+        ],
+    ),
 ]
 
 
@@ -78,7 +139,8 @@ def results(cluster, identity):
         service = re.search(r"^service (\w+)", path.read_text(), re.M)[1]
         for method in re.findall(r"^ +rpc (\w+)", path.read_text(), re.M):
             allowed = next((who for who, names in RPCS if method in names.split()), NODE)
-            yield method, allowed, cluster.call(identity, controller if service == "Controller" else node, f"{service}/{method}")[0]
+            target = controller if service == "Controller" else node
+            yield method, allowed, cluster.call(identity, target, f"{service}/{method}")[0]
     # The malformed request ends a stream that was allowed.
     for allowed, method in [
         (ANYONE, "health.v1.Health/Check"),
@@ -88,7 +150,13 @@ def results(cluster, identity):
     ]:
         yield method, allowed, cluster.call(identity, node, f"/grpc.{method}", b"\xff")[0]
     for allowed, export in [(ADMIN, {"copy": {}}), (NODE, {"shard": {}}), (NODE, {"repair": {}})]:
-        yield export, allowed, cluster.call(identity, node, "Peer/OpenExport", peer_pb2.OpenExportRequest(**export).SerializeToString())[0]
+        yield (
+            export,
+            allowed,
+            cluster.call(identity, node, "Peer/OpenExport", peer_pb2.OpenExportRequest(**export).SerializeToString())[
+                0
+            ],
+        )
     for allowed, requests in KV:
         for request in requests:
             for target in cluster.nodes:
@@ -116,14 +184,20 @@ def outcome(status):
 def auth_matrix_of_operations_and_identities(engine):
     with AuthCluster(engine, resp=["--resp-flush"]).up() as cluster:
         controller, node = cluster.nodes
-        require(cluster.call("admin", node, "Peer/Identify")[0] == "PERMISSION_DENIED", "TLS alone must protect peer calls")
+        require(
+            cluster.call("admin", node, "Peer/Identify")[0] == "PERMISSION_DENIED", "TLS alone must protect peer calls"
+        )
         for name, permissions in USERS.items():
             cluster.add_user(name, *permissions)
         cluster.enable()
 
         known = {name.decode().upper().replace("|", " ") for name in Redis(cluster, "admin")("COMMAND", "LIST")}
-        tested = {" ".join(line.split()[:count]) for _, lines in REDIS for line in lines.split(", ") for count in (1, 2)}
-        wrong = [f"{name} is not in the matrix" for name in known - tested - {"AUTH", "QUIT"} if not name.endswith(" HELP")]
+        tested = {
+            " ".join(line.split()[:count]) for _, lines in REDIS for line in lines.split(", ") for count in (1, 2)
+        }
+        wrong = [
+            f"{name} is not in the matrix" for name in known - tested - {"AUTH", "QUIT"} if not name.endswith(" HELP")
+        ]
         for identity in sorted(ANYONE):
             for operation, allowed, status in results(cluster, identity):
                 expected = {"allowed" if identity in allowed else "denied" if identity in USER else "unauthenticated"}
@@ -133,19 +207,38 @@ def auth_matrix_of_operations_and_identities(engine):
                     wrong.append(f"{identity}: {operation}: {status}")
         require(not wrong, "\n".join(wrong[:30]))
 
-        require(cluster.kv("node", get={"key": KEY}, on_behalf_of="other")[0] == "PERMISSION_DENIED", "forwarded as the node")
+        require(
+            cluster.kv("node", get={"key": KEY}, on_behalf_of="other")[0] == "PERMISSION_DENIED",
+            "forwarded as the node",
+        )
+
+        cluster.run("group", "check")
+        cluster.refuses("needs the admin permission", "group", "check", "--user", "monitor")
 
         session = Session()
-        stamp = {"session": session.token, "session_end_ms": session.end, "sequence": 1, "lowest_unanswered": 1, "forward": True}
-        sums = [cluster.kv(user, target, **step(key, add=amount), **stamp)[1].transaction.steps[0].number
-                for user, key, amount in [("owner", b"{t}a9", 42), ("other", b"{t}b9", 7)] for target in (node, controller)]
+        stamp = {
+            "session": session.token,
+            "session_end_ms": session.end,
+            "sequence": 1,
+            "lowest_unanswered": 1,
+            "forward": True,
+        }
+        sums = [
+            cluster.kv(user, target, **step(key, add=amount), **stamp)[1].transaction.steps[0].number
+            for user, key, amount in [("owner", b"{t}a9", 42), ("other", b"{t}b9", 7)]
+            for target in (node, controller)
+        ]
         require(sums == [42, 42, 7, 7], f"a session must belong to one user, also when forwarded: {sums}")
         for listed in cluster.kv("admin", list_sessions={})[1].sessions.sessions:
             cluster.kv("admin", close_session={}, session=listed.token)
-        require(all(row.closed for row in cluster.kv("admin", list_sessions={})[1].sessions.sessions), "an admin closes any session")
+        require(
+            all(row.closed for row in cluster.kv("admin", list_sessions={})[1].sessions.sessions),
+            "an admin closes any session",
+        )
 
         def is_hot():
             Redis(cluster, "reader").pipeline(*[("GET", KEY)] * 500)
             return KEY in cluster.call("admin", node, "Status/Node")[1]
+
         wait_for("a hot key", is_hot)
         require(KEY not in cluster.call("monitor", node, "Status/Node")[1], "a monitor sees a hot key")

@@ -279,7 +279,9 @@ def tls_local_cluster_prints_working_commands(engine):
             require([row["kind"] for row in listed] == ["ca", "client", "node"], f"cert list: {listed}")
             require_in("already has a CA", tool(PROGRAM, "cert", "create-ca", "--certs-dir", certs))
             require_in("reserved", tool(PROGRAM, "cert", "create-client", "flotilla-node", "--certs-dir", certs))
-            require_in("<html", curl(certs, url))
+            require_in("unauthenticated", curl(certs, url))
+            require((certs / "admin.password").stat().st_mode & 0o777 == 0o600, "the password file is readable")
+            require_in("<html", curl(certs, url, "-u", "admin:" + (certs / "admin.password").read_text().strip()))
             key = subprocess.check_output(["openssl", "pkey", "-in", certs / "node.key", "-pubout", "-outform", "DER"])
             pin = base64.b64encode(hashlib.sha256(key).digest()).decode()
             with pages()[0].Browser(flags=[f"--ignore-certificate-errors-spki-list={pin}"]) as browser:

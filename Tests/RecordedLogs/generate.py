@@ -56,9 +56,9 @@ def controller_log(version):
         state = encode(1, len(log) + 1, len(shard_map), shard_map, 0, 0)
         log += [("", 18, len(state), state), *join(5), ("", 18, len(state), state)]
         changes = [
-            (10,), (6, "shop", 2, 2, 3, "a/"), (1, "kim", PASSWORD, 1, "shop", SESSION_MASK), (4, "kim", 1, "admin"), (10,),
-            (3, "kim"), (8, "shop", 2, 1, 4, "a/"), (5, "kim", 1, "admin"), (9, "shop", 1, 2), (2, "kim", 0), (11,),
-            (7, "shop"), (3, "kim"),
+            (10,), (6, "shop", 2, 2, 3, "a/"), (1, "kim", PASSWORD, 1, "shop", SESSION_MASK), (4, "kim", 1, "admin"),
+            (10,), (3, "kim"), (8, "shop", 2, 1, 4, "a/"), (5, "kim", 1, "admin"), (9, "shop", 1, 2), (2, "kim", 0),
+            (11,), (7, "shop"), (3, "kim"),
         ]
         log += [(f"auth{number}", 19, *change) for number, change in enumerate(changes)]
     return log

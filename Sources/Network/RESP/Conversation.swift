@@ -295,7 +295,7 @@ public struct Conversation: Sendable {
     /// An `EXEC` that is refused has ended the transaction all the same.
     private mutating func abort(because reason: String) -> Turn {
         (transaction, guards) = (nil, [])
-        return .say(.error("EXECABORT QueuedTransaction discarded because of: \(reason)"))
+        return .say(.error("EXECABORT Transaction discarded because of: \(reason)"))
     }
 
     // MARK: - The connection
@@ -472,7 +472,7 @@ public struct Conversation: Sendable {
         let guards = guards
         (transaction, self.guards) = (nil, [])
         if open.isBroken {
-            return .say(.error("EXECABORT QueuedTransaction discarded because of previous errors."))
+            return .say(.error("EXECABORT Transaction discarded because of previous errors."))
         }
         for permission in open.permissions {
             if let refusal = login.refusal(of: "exec", needing: permission) { return abort(because: refusal) }

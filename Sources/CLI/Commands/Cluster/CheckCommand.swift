@@ -77,6 +77,7 @@ struct CheckCommand: AsyncParsableCommand {
                 }
                 return CheckOutput(groupId: gid, mismatches: mismatches, unchecked: result.unchecked.map(addressOf))
             } catch {
+                if KvError.Denial(message: error.message) != nil { throw error }
                 if deadline <= .now { return CheckOutput(groupId: gid, unchecked: addresses, error: error.message) }
             }
             try await Task.sleep(for: Self.retryDelay)

@@ -11,7 +11,7 @@ final class CallDesk: Sendable {
 
     private struct Route {
         let name: String
-        let permission: Permission
+        let rule: CallRule
         let ledger: MemoryLedger
         let make: MakeCall
     }
@@ -36,7 +36,7 @@ final class CallDesk: Sendable {
         func add(_ path: String, _ ledger: MemoryLedger, _ make: (String, CallRule) -> MakeCall) {
             let name: String = String(path.dropFirst(Self.pathPrefix.count))
             guard let rule = CallRule.all[name] else { return }
-            routes[path] = Route(name: name, permission: rule.permission, ledger: ledger, make: make(name, rule))
+            routes[path] = Route(name: name, rule: rule, ledger: ledger, make: make(name, rule))
         }
         for service in services { service.registerMethods(with: &router) }
         for method in router.methods {
@@ -76,7 +76,7 @@ final class CallDesk: Sendable {
         let paths: [String] = Array(routes.keys) + healthPaths + ReflectionCall.paths
         let services: [String] = Set(paths.map { String($0.dropFirst().prefix { $0 != "/" }) }).sorted()
         for path in healthPaths {
-            routes[path] = Route(name: path, permission: CallRule.health.permission, ledger: ledger) {
+            routes[path] = Route(name: path, rule: .health, ledger: ledger) {
                 account, _, _, _ in
                 let call: HealthCall = HealthCall(
                     watches: path == HealthCall.watchPath, services: services, readiness, account)
@@ -84,7 +84,7 @@ final class CallDesk: Sendable {
             }
         }
         for path in ReflectionCall.paths {
-            routes[path] = Route(name: path, permission: CallRule.reflection.permission, ledger: ledger) {
+            routes[path] = Route(name: path, rule: .reflection, ledger: ledger) {
                 account, _, _, _ in
                 StreamCall(ReflectionCall(services: services), budget: account, greets: true)
             }
@@ -133,7 +133,7 @@ final class CallDesk: Sendable {
         guard let principal = login.principal(for: authorization) else {
             return serve(route, afterChecking: authorization ?? "", connection, login, timeout: timeout)
         }
-        do { try access.require(route.permission, for: route.name, of: principal, from: login.address) } catch {
+        do { try authorize(route, principal, login) } catch {
             return refused(RPCError(error))
         }
         guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate) else {
@@ -151,10 +151,10 @@ final class CallDesk: Sendable {
             return refused(.noMemory)
         }
         let call: PendingCall = PendingCall()
-        login.logIn(header) { [access] result in
+        login.logIn(header) { [self] result in
             call.resolve { () throws(KvError) in
                 let principal: Principal = try result.get()
-                try access.require(route.permission, for: route.name, of: principal, from: login.address)
+                try authorize(route, principal, login)
                 return route.make(account, principal, login, timeout)
             }
         }
@@ -164,6 +164,13 @@ final class CallDesk: Sendable {
     private func served(_ call: consuming StreamCall, timeout: String?) -> StreamConnection.Reception {
         call.timeoutNanoseconds = timeout.flatMap(GRPCTimeout.nanoseconds)
         return .served(call)
+    }
+
+    private func authorize(_ route: Route, _ principal: Principal, _ login: ConnectionLogin) throws(KvError) {
+        guard route.rule.auditsDenials else {
+            return try access.authorizer.require(route.rule.permission, of: principal)
+        }
+        try access.require(route.rule.permission, for: route.name, of: principal, from: login.address)
     }
 
     private func refused(_ error: RPCError) -> StreamConnection.Reception {

@@ -5,6 +5,7 @@ internal import Wire
 /// The permission that an RPC needs. An RPC without a rule is not served.
 package struct CallRule: Sendable {
     package let permission: Permission
+    var auditsDenials: Bool = true
     /// Describes a request for the audit log; `nil` if the RPC is not audited.
     var describe: (@Sendable ([UInt8]) -> String?)?
 
@@ -61,7 +62,8 @@ package struct CallRule: Sendable {
         "Upgrade/Prepare": audited(Flotilla_V1_VersionRequest.self),
         "Upgrade/Activate": audited(Flotilla_V1_VersionRequest.self),
         "Upgrade/RebuildMap": audited(Flotilla_V1_RebuildMapRequest.self),
-        "Upgrade/ReadControllerState": node,
+        // `flotilla group check` compares these. Like a backup, they contain the password hashes.
+        "Upgrade/ReadControllerState": admin,
         "Upgrade/ReadShardRecords": node,
 
         "Consistency/Check": audited(Flotilla_V1_CheckRequest.self),
@@ -79,7 +81,8 @@ package struct CallRule: Sendable {
         "Peer/CloseExport": admin,
         "Peer/Raft": node,
         "Peer/TakeSnapshot": node,
-        "Peer/Identify": node,
+        // During a backup or a check, clients take the refusal as proof that the node is alive.
+        "Peer/Identify": CallRule(permission: .node, auditsDenials: false),
         "Peer/PrepareShard": node,
         "Peer/ShardChanges": node,
         "Peer/FreezeShard": node,
