@@ -1,5 +1,5 @@
 internal import FlotillaClientCore
-internal import Keyspace
+package import Keyspace
 internal import Synchronization
 internal import Wire
 
@@ -352,7 +352,7 @@ public final class FlotillaClient: Sendable {
         state.withLock { $0.watch.goesOn(now: ClientClock.now) ? $0.routes.number : nil }
     }
 
-    private func adopt(_ map: ShardMap) { state.withLock { $0.routes.adopt(map) } }
+    package func adopt(_ map: ShardMap) { state.withLock { $0.routes.adopt(map) } }
 
     private func carryOn(
         _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Operation

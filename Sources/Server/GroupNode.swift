@@ -82,7 +82,10 @@ public final class GroupNode: Sendable {
                 do {
                     // Before the replica can serve anything.
                     try await node.updateFence(by: startupMap)
-                    if let fence = node.fence.current { group.note(fence.map) }
+                    if let fence = node.fence.current {
+                        group.note(fence.map)
+                        pipeline.forwarder.adopt(fence.map)
+                    }
                     try await node.start(controllers)
                 } catch is CancellationError {
                     return
@@ -91,6 +94,7 @@ public final class GroupNode: Sendable {
                 }
                 let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
                     group.note($0)
+                    pipeline.forwarder.adopt($0)
                 }
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }

@@ -1,6 +1,7 @@
 """The commands of one Redis connection take effect in order, and large pipelines do not block."""
 
 import contextlib
+import socket
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -154,3 +155,16 @@ def pipelined_proxy_commands_execute_once_and_in_order_across_a_failover(engine:
                 leader.start()
                 wait_for("more pipelines", lambda goal=len(counts) + 5: len(counts) >= goal)
         require(cluster.get("n") == str(counts[-1]), "the counter differs from the last reply")
+
+
+@check(["lmdb"])
+def pipelined_writes_are_forwarded_without_a_controller_or_a_client(engine: str) -> None:
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
+        config = cluster.query()
+        port = cluster.group(201 - config["shards"][0])[0].resp_port
+        wait_for("the shard map", lambda: all(node["config"] > 0 for node in cluster.status()))
+        cluster.group(0)[0].kill()
+        with socket.create_connection(("127.0.0.1", port)) as closing:
+            closing.sendall(b"PING\r\nGET n\r\n" + b"INCR n\r\n" * 200)
+        with Line(port, timeout=30) as line:
+            wait_for("200 increments", lambda: line.ask("GET", "n") == b"$200", 20)

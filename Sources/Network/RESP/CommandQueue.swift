@@ -68,6 +68,15 @@ package struct CommandQueue: Sendable {
         payloadBytes += transaction.payloadBytes
     }
 
+    package var hasWrites: Bool { entries.contains { !$0.transaction.isRead } }
+
+    /// For a closed connection. The current round is kept.
+    package mutating func removeWaitingReads() {
+        let started: Int = results.isEmpty ? 0 : max(batchCount, results.count)
+        entries = entries[..<started] + entries[started...].filter { !$0.transaction.isRead }
+        payloadBytes = entries.reduce(0) { $0 + $1.transaction.payloadBytes }
+    }
+
     /// Starts a round. Requires `canStartRound`.
     ///
     /// - Parameter submit: gets each request with its index. It returns false if a later request could overtake this one.

@@ -16,9 +16,15 @@ final class Forwarder: Sendable {
     init(_ options: ServeOptions) {
         var clientOptions: FlotillaClient.Options = FlotillaClient.Options()
         clientOptions.security = options.clientSecurity
+        let stored: [String] = ControllerContact.storedMembers(in: options.directory).filter {
+            !options.controllers.contains($0)
+        }
         client = FlotillaClient(
-            endpoints: options.isController ? options.cluster : options.controllers, options: clientOptions)
+            endpoints: options.isController ? options.cluster : options.controllers + stored, options: clientOptions)
     }
+
+    /// Shares the node's shard map, so that forwarding works during a controller outage.
+    func adopt(_ map: ShardMap) { client.adopt(map) }
 
     func close() { client.close() }
 

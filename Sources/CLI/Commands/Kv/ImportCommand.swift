@@ -5,104 +5,114 @@ import FoundationEssentials
 internal import Keyspace
 
 struct ImportCommand: AsyncParsableCommand {
-static let configuration: CommandConfiguration = CommandConfiguration(
-commandName: "import", abstract: "Write the keys of a JSON Lines or CSV file.",
-discussion: """
-Reads the output of `kv export` and `snapshot dump`, or your own file with the fields key and value, and \
-optionally ttl (seconds) or endMs (Unix milliseconds). The whole file is checked before anything is written. \
-Existing keys are overwritten, and the last record of a key wins.
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "import", abstract: "Write the keys of a JSON Lines or CSV file.",
+        discussion: """
+            Reads the output of `kv export` and `snapshot dump`, or your own file with the fields key and value, and \
+            optionally ttl (seconds) or endMs (Unix milliseconds). The whole file is checked before anything is written. \
+            Existing keys are overwritten, and the last unexpired record of a key wins.
 
-Example: flotilla kv import users.csv
-""")
+            Example: flotilla kv import users.csv
+            """)
 
-/// Records are written in windows, one after the other. A window holds each key once.
-private static let windowKeys: Int = 8_192
-private static let windowBytes: Int = 8 << 20
-private static let concurrency: Int = 512
+    /// Records are written in windows, one after the other. A window holds each key once.
+    private static let windowKeys: Int = 8_192
+    private static let windowBytes: Int = 8 << 20
+    private static let concurrency: Int = 512
 
-@OptionGroup var cluster: ClusterOptions
-@Argument(help: "The file; - reads standard input.", transform: ArgumentText.plain) var file: String
-@Flag(help: "Only check the file.") var dryRun: Bool = false
-@Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal, as from `snapshot dump --hex`.") var hex: Bool?
+    @OptionGroup var cluster: ClusterOptions
+    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.plain) var file: String
+    @Flag(help: "Only check the file.") var dryRun: Bool = false
+    @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal, as from `snapshot dump --hex`.") var hex:
+        Bool?
 
-func run() async throws {
-let input: ImportFile
-do throws(ImportError) { input = try ImportFile(file) } catch {
-note("flotilla: \(file): \(error.cause)")
-throw Exit.failed
-}
-let total: Int = try check(input)
-let expired: Int = dryRun ? 0 : try await load(input, total: total)
-if cluster.format == .json {
-try confirmJSON(["records": total, "imported": dryRun ? 0 : total - expired, "expired": expired])
-} else {
-try StandardOutput.confirm(dryRun ? "\(total) records are valid" : "imported \(total - expired) records" + (expired > 0 ? "; skipped \(expired) that had expired" : ""))
-}
-}
+    func run() async throws {
+        let input: ImportFile
+        do throws(ImportError) { input = try ImportFile(file) } catch {
+            note("flotilla: \(file): \(error.cause)")
+            throw Exit.failed
+        }
+        let total: Int = try check(input)
+        let expired: Int = dryRun ? 0 : try await load(input, total: total)
+        if cluster.format == .json {
+            try confirmJSON(["records": total, "imported": dryRun ? 0 : total - expired, "expired": expired])
+        } else {
+            try StandardOutput.confirm(
+                dryRun
+                    ? "\(total) records are valid"
+                    : "imported \(total - expired) records"
+                        + (expired > 0 ? "; skipped \(expired) that had expired" : ""))
+        }
+    }
 
-private func check(_ input: ImportFile) throws -> Int {
-var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
-var count: Int = 0
-let bar: TerminalBar = TerminalBar()
-do throws(ImportError) {
-defer { bar.clear() }
-while try reader.next() != nil {
-count += 1
-if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(count) records") }
-}
-} catch {
-note("flotilla: \(file), line \(reader.line): \(error.cause); nothing was written")
-throw Exit.failed
-}
-for line in reader.titleLines { note("flotilla: skipping line \(line), which is above the header") }
-return count
-}
+    private func check(_ input: ImportFile) throws -> Int {
+        var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
+        var count: Int = 0
+        let bar: TerminalBar = TerminalBar()
+        do throws(ImportError) {
+            defer { bar.clear() }
+            while try reader.next() != nil {
+                count += 1
+                if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(count) records") }
+            }
+        } catch {
+            note("flotilla: \(file), line \(reader.line): \(error.cause); nothing was written")
+            throw Exit.failed
+        }
+        for line in reader.titleLines { note("flotilla: skipping line \(line), which is above the header") }
+        return count
+    }
 
-/// Returns the number of expired records.
-private func load(_ input: ImportFile, total: Int) async throws -> Int {
-var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
-let client: FlotillaClient = cluster.makeClient()
-let bar: TerminalBar = TerminalBar()
-var (count, written, expired): (Int, Int, Int) = (0, 0, 0)
-do {
-defer { bar.clear() }
-while count < total {
-let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1_000)
-var (window, bytes): ([[UInt8]: TransferRecord], Int) = ([:], 0)
-while count < total, window.count < Self.windowKeys, bytes < Self.windowBytes {
-guard let record = try reader.next() else { throw ImportError("it has become shorter") }
-(count, bytes) = (count + 1, bytes + record.value.count)
-if case .until(let end) = record.expiry, end <= now { expired += 1 } else { window[record.key] = record }
-}
-try await Self.write(Array(window.values), with: client)
-written = count
-bar.show(UInt64(written), of: UInt64(total), "imported \(written) of \(total) records")
-}
-} catch {
-note("flotilla: the import stopped after at least \(written) of \(total) records; it is safe to repeat")
-guard let error = error as? ImportError else { throw error }
-note("flotilla: \(file) changed during the import: \(error.cause)")
-throw Exit.failed
-}
-await client.shutdown()
-return expired
-}
+    /// Returns the number of expired records.
+    private func load(_ input: ImportFile, total: Int) async throws -> Int {
+        var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
+        let client: FlotillaClient = cluster.makeClient()
+        let bar: TerminalBar = TerminalBar()
+        var (count, written, expired): (Int, Int, Int) = (0, 0, 0)
+        do {
+            defer { bar.clear() }
+            while count < total {
+                let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1_000)
+                var (window, bytes): ([[UInt8]: TransferRecord], Int) = ([:], 0)
+                while count < total, window.count < Self.windowKeys, bytes < Self.windowBytes {
+                    guard let record = try reader.next() else { throw ImportError("it has become shorter") }
+                    (count, bytes) = (count + 1, bytes + record.value.count)
+                    if case .until(let end) = record.expiry, end <= now {
+                        expired += 1
+                    } else {
+                        window[record.key] = record
+                    }
+                }
+                try await Self.write(Array(window.values), with: client)
+                written = count
+                bar.show(UInt64(written), of: UInt64(total), "imported \(written) of \(total) records")
+            }
+        } catch {
+            note("flotilla: the import stopped after at least \(written) of \(total) records; it is safe to repeat")
+            guard let error = error as? ImportError else { throw error }
+            note("flotilla: \(file) changed during the import: \(error.cause)")
+            throw Exit.failed
+        }
+        await client.shutdown()
+        return expired
+    }
 
-private static func write(_ records: [TransferRecord], with client: FlotillaClient) async throws {
-try await withThrowingDiscardingTaskGroup { tasks in
-let executor: any TaskExecutor = FlotillaClient.executor()
-for lane in 0..<min(concurrency, records.count) {
-tasks.addTask(executorPreference: executor) {
-for index in stride(from: lane, to: records.count, by: concurrency) {
-let record: TransferRecord = records[index]
-if record.expiry == .endless {
-try await client.put(record.key, record.value)
-} else {
-_ = try await client.transact(KvTransaction([KeyStep(record.key, .set(value: record.value, record.expiry))]))
-}
-}
-}
-}
-}
-}
+    private static func write(_ records: [TransferRecord], with client: FlotillaClient) async throws {
+        try await withThrowingDiscardingTaskGroup { tasks in
+            let executor: any TaskExecutor = FlotillaClient.executor()
+            for lane in 0..<min(concurrency, records.count) {
+                tasks.addTask(executorPreference: executor) {
+                    for index in stride(from: lane, to: records.count, by: concurrency) {
+                        let record: TransferRecord = records[index]
+                        if record.expiry == .endless {
+                            try await client.put(record.key, record.value)
+                        } else {
+                            _ = try await client.transact(
+                                KvTransaction([KeyStep(record.key, .set(value: record.value, record.expiry))]))
+                        }
+                    }
+                }
+            }
+        }
+    }
 }

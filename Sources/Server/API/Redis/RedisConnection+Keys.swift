@@ -11,7 +11,31 @@ internal import Synchronization
 extension RedisConnection {
     func startRound(_ context: ChannelHandlerContext) {
         // A pending redirect holds back the queue, and so does a client that does not read its replies.
-        guard queue.canStartRound, running == queue.count, context.channel.isWritable, let arrivals else { return }
+        if running == queue.count, isOpen, context.channel.isWritable { startRound() }
+    }
+
+    /// As in Redis, decoded writes still execute after the client has closed the connection.
+    func drainAfterClose() {
+        for case .result(let index, let result, let bytes) in arrivals?.take() ?? [] {
+            load.remove(bytes)
+            _ = queue.finish(index, result)
+            // Without a client, nothing is worth waiting for.
+            if case .failure = result {
+                queue = CommandQueue(isProxy: desk.isProxy)
+                break
+            }
+        }
+        guard queue.hasWrites else {
+            caller.cancel()
+            (arrivals, queue) = (nil, CommandQueue(isProxy: desk.isProxy))
+            return hold(0)
+        }
+        hold(queue.payloadBytes)
+        startRound()
+    }
+
+    private func startRound() {
+        guard queue.canStartRound, let arrivals else { return }
         let (group, pipeline): (LocalGroup, RequestPipeline) = (desk.group, desk.pipeline)
         let needsMap: Bool = queue.count > 1
         let topology: CommandQueue.Topology = CommandQueue.Topology(
@@ -30,6 +54,7 @@ extension RedisConnection {
     }
 
     func receiveArrivals(_ context: ChannelHandlerContext) {
+        guard isOpen else { return drainAfterClose() }
         guard let arrivals else { return }
         for arrival in arrivals.take() {
             switch arrival {

@@ -136,12 +136,10 @@ final class RedisConnection: ChannelInboundHandler {
         desk.meters.clients.end(id)
         // What it has queued goes.
         (isOpen, conversation) = (false, Conversation(id: id, password: desk.password))
-        arrivals = nil
-        caller.cancel()
         (owed, next, decoder, gets) = ([], nil, CommandDecoder(), [])
-        queue = CommandQueue(isProxy: desk.isProxy)
         backlog = PipelineBacklog()
-        hold(0)
+        queue.removeWaitingReads()
+        drainAfterClose()
         stallTimer?.cancel()
         loginDeadline.take()?.cancel()
         context.fireChannelInactive()
@@ -293,7 +291,7 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     /// What the process counts for this client.
-    private func hold(_ bytes: Int) {
+    func hold(_ bytes: Int) {
         // Not of every small change.
         let bytes = bytes < Self.freeBytes ? 0 : bytes
         if bytes > held { desk.memory.charge(bytes - held, for: holder) }

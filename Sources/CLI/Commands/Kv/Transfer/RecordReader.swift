@@ -4,125 +4,133 @@ internal import FoundationEssentials
 
 /// Reads the records of a JSON Lines or CSV file. The content decides the format.
 package struct RecordReader {
-private struct Header {
-let delimiter: UInt8
-/// `nil` for a column without a name.
-let fields: [TransferRecord.Field?]
-let cells: [CSV.Cell]
+    private struct Header {
+        let delimiter: UInt8
+        /// `nil` for a column without a name.
+        let fields: [TransferRecord.Field?]
+        let cells: [CSV.Cell]
 
-/// `snapshot dump` escapes every cell.
-var isDump: Bool { fields.contains(.shard) }
-}
+        /// `snapshot dump` escapes every cell.
+        var isDump: Bool { fields.contains(.shard) }
+    }
 
-private static let titleLinesMax: Int = 10
+    private static let titleLinesMax: Int = 10
 
-private var lines: TextLines
-private var header: Header?
-private var json: JSONDecoder?
-private let isHex: Bool?
-/// The line on which the last record or error began.
-package private(set) var line: Int = 0
-/// The lines above the CSV header, which are not imported.
-package private(set) var titleLines: [Int] = []
-/// Every cell so far could have come from `snapshot dump --hex`.
-private var looksLikeHex: Bool?
+    private var lines: TextLines
+    private var header: Header?
+    private var json: JSONDecoder?
+    private let isHex: Bool?
+    /// The line on which the last record or error began.
+    package private(set) var line: Int = 0
+    /// The lines above the CSV header, which are not imported.
+    package private(set) var titleLines: [Int] = []
+    /// Every cell so far could have come from `snapshot dump --hex`.
+    private var looksLikeHex: Bool?
 
-/// - Parameter isHex: whether CSV keys and values are hexadecimal, if the user has said so.
-package init(_ lines: TextLines, isHex: Bool? = nil) {
-self.lines = lines
-self.isHex = isHex
-}
+    /// - Parameter isHex: whether CSV keys and values are hexadecimal, if the user has said so.
+    package init(_ lines: TextLines, isHex: Bool? = nil) {
+        self.lines = lines
+        self.isHex = isHex
+    }
 
-package mutating func next() throws(ImportError) -> TransferRecord? {
-while true {
-line = lines.number + 1
-guard let text = try lines.next() else { break }
-guard let first = text.first(where: { $0 != 0x20 && $0 != 9 }) else { continue }
-if let header {
-if let record = try record(in: text, header) { return record }
-} else if json != nil || first == UInt8(ascii: "{") && titleLines.isEmpty {
-return try record(inJSON: text)
-} else {
-header = try Self.header(in: text)
-if header == nil { titleLines.append(line) }
-if titleLines.count > Self.titleLinesMax { break }
-}
-}
-if header == nil, let first = titleLines.first {
-line = first
-throw ImportError("expected one JSON object per line, or a CSV header with the columns key and value")
-}
-if looksLikeHex == true {
-line = 2
-throw ImportError("all keys and values look hexadecimal; give --hex or --no-hex")
-}
-return nil
-}
+    package mutating func next() throws(ImportError) -> TransferRecord? {
+        while true {
+            line = lines.number + 1
+            guard let text = try lines.next() else { break }
+            guard let first = text.first(where: { $0 != 0x20 && $0 != 9 }) else { continue }
+            if let header {
+                if let record = try record(in: text, header) { return record }
+            } else if json != nil || first == UInt8(ascii: "{") && titleLines.isEmpty {
+                return try record(inJSON: text)
+            } else {
+                header = try Self.header(in: text)
+                if header == nil { titleLines.append(line) }
+                if titleLines.count > Self.titleLinesMax { break }
+            }
+        }
+        if header == nil, let first = titleLines.first {
+            line = first
+            throw ImportError("expected one JSON object per line, or a CSV header with the columns key and value")
+        }
+        if looksLikeHex == true {
+            line = 2
+            throw ImportError("all keys and values look hexadecimal; give --hex or --no-hex")
+        }
+        return nil
+    }
 
-private mutating func record(inJSON text: [UInt8]) throws(ImportError) -> TransferRecord {
-let decoder: JSONDecoder = json ?? JSONDecoder()
-json = decoder
-do { return try TransferRecord(decoder.decode(TransferRecord.JSONFields.self, from: Data(text)).fields) } catch {
-throw error as? ImportError ?? ImportError("invalid JSON; write one complete object per line")
-}
-}
+    private mutating func record(inJSON text: [UInt8]) throws(ImportError) -> TransferRecord {
+        let decoder: JSONDecoder = json ?? JSONDecoder()
+        json = decoder
+        do { return try TransferRecord(decoder.decode(TransferRecord.JSONFields.self, from: Data(text)).fields) } catch
+        {
+            throw error as? ImportError ?? ImportError("invalid JSON; write one complete object per line")
+        }
+    }
 
-private static func header(in text: [UInt8]) throws(ImportError) -> Header? {
-for delimiter in ",;\t|".utf8 {
-guard let cells = try? CSV.cells(of: text, delimiter: delimiter, continuation: { nil }) else { continue }
-let names: [String] = cells.map { String(decoding: $0.bytes, as: UTF8.self).withoutBlanks.lowercased() }
-guard ["key", "value"].allSatisfy({ names.contains($0) || names.contains($0 + "base64") }) else { continue }
-var fields: [TransferRecord.Field?] = []
-for name in names {
-let field: TransferRecord.Field? = name.isEmpty ? nil : try TransferRecord.Field(name: name)
-if field != nil, fields.contains(field) { throw ImportError("the column \(name) appears twice") }
-fields.append(field)
-}
-return Header(delimiter: delimiter, fields: fields, cells: cells)
-}
-return nil
-}
+    private static func header(in text: [UInt8]) throws(ImportError) -> Header? {
+        for delimiter in ",;\t|".utf8 {
+            guard let cells = try? CSV.cells(of: text, delimiter: delimiter, continuation: { nil }) else { continue }
+            let names: [String] = cells.map { String(decoding: $0.bytes, as: UTF8.self).withoutBlanks.lowercased() }
+            guard ["key", "value"].allSatisfy({ names.contains($0) || names.contains($0 + "base64") }) else { continue }
+            var fields: [TransferRecord.Field?] = []
+            for name in names {
+                let field: TransferRecord.Field? = name.isEmpty ? nil : try TransferRecord.Field(name: name)
+                if field != nil, fields.contains(field) { throw ImportError("the column \(name) appears twice") }
+                fields.append(field)
+            }
+            return Header(delimiter: delimiter, fields: fields, cells: cells)
+        }
+        return nil
+    }
 
-/// Returns `nil` for an empty row.
-private mutating func record(in text: [UInt8], _ header: Header) throws(ImportError) -> TransferRecord? {
-let cells: [CSV.Cell] = try CSV.cells(of: text, delimiter: header.delimiter) { () throws(ImportError) in
-let ending: [UInt8] = lines.ending
-return try lines.next().map { ending + $0 }
-}
-if cells.allSatisfy({ $0.bytes.isEmpty }) { return nil }
-if cells.elementsEqual(header.cells, by: { $0.bytes == $1.bytes }) { throw ImportError("the header is repeated; remove this line") }
-var fields: [TransferRecord.Field: [UInt8]] = [:]
-for (index, cell) in cells.enumerated() {
-if index < header.fields.count, let field = header.fields[index] {
-fields[field] = cell.bytes
-} else if !cell.bytes.isEmpty {
-throw ImportError("cell \(index + 1) has no column name; quote a value that contains the delimiter")
-}
-}
-if let marker = [TransferRecord.Field.encoding, .shard].first(where: { header.fields.contains($0) && fields[$0] == nil }) {
-throw ImportError("the \(marker) cell is missing; the file may be truncated")
-}
-if let encoding = fields[.encoding], !encoding.isEmpty {
-guard encoding == CSV.escaped else { throw ImportError("the encoding must be \"escaped\" or empty") }
-return try TransferRecord(fields.mapValues(CSV.unescape))
-}
-if !header.isDump, cells.contains(where: { $0.hasUnquotedPadding }) {
-throw ImportError("a cell begins or ends with a space; remove the space, or quote the cell to keep it")
-}
-for field in [TransferRecord.Field.key, .value] where header.isDump || isHex == true {
-if let cell = fields[field] { fields[field] = try decodeDumped(cell) }
-}
-return try TransferRecord(fields)
-}
+    /// Returns `nil` for an empty row.
+    private mutating func record(in text: [UInt8], _ header: Header) throws(ImportError) -> TransferRecord? {
+        let cells: [CSV.Cell] = try CSV.cells(of: text, delimiter: header.delimiter) { () throws(ImportError) in
+            let ending: [UInt8] = lines.ending
+            return try lines.next().map { ending + $0 }
+        }
+        if cells.allSatisfy({ $0.bytes.isEmpty }) { return nil }
+        if cells.elementsEqual(header.cells, by: { $0.bytes == $1.bytes }) {
+            throw ImportError("the header is repeated; remove this line")
+        }
+        var fields: [TransferRecord.Field: [UInt8]] = [:]
+        for (index, cell) in cells.enumerated() {
+            if index < header.fields.count, let field = header.fields[index] {
+                fields[field] = cell.bytes
+            } else if !cell.bytes.isEmpty {
+                throw ImportError("cell \(index + 1) has no column name; quote a value that contains the delimiter")
+            }
+        }
+        if let marker = [TransferRecord.Field.encoding, .shard].first(where: {
+            header.fields.contains($0) && fields[$0] == nil
+        }) {
+            throw ImportError("the \(marker) cell is missing; the file may be truncated")
+        }
+        if cells.count < header.fields.count, lines.ending.isEmpty {
+            throw ImportError("the last row lacks cells and a line ending; the file may be truncated")
+        }
+        if let encoding = fields[.encoding], !encoding.isEmpty {
+            guard encoding == CSV.escaped else { throw ImportError("the encoding must be \"escaped\" or empty") }
+            return try TransferRecord(fields.mapValues(CSV.unescape))
+        }
+        if !header.isDump, cells.contains(where: { $0.hasUnquotedPadding }) {
+            throw ImportError("a cell begins or ends with a space; remove the space, or quote the cell to keep it")
+        }
+        for field in [TransferRecord.Field.key, .value] where header.isDump || isHex == true {
+            if let cell = fields[field] { fields[field] = try decodeDumped(cell) }
+        }
+        return try TransferRecord(fields)
+    }
 
-private mutating func decodeDumped(_ cell: [UInt8]) throws(ImportError) -> [UInt8] {
-guard isHex != false, looksLikeHex != false else { return BytesText.parse(cell) }
-let decoded: [UInt8]? = BytesText.parseHex(String(decoding: cell, as: UTF8.self))
-guard isHex == true else {
-looksLikeHex = decoded != nil
-return BytesText.parse(cell)
-}
-guard let decoded else { throw ImportError("a cell is not hexadecimal; omit --hex") }
-return decoded
-}
+    private mutating func decodeDumped(_ cell: [UInt8]) throws(ImportError) -> [UInt8] {
+        guard isHex != false, looksLikeHex != false else { return BytesText.parse(cell) }
+        let decoded: [UInt8]? = BytesText.parseHex(String(decoding: cell, as: UTF8.self))
+        guard isHex == true else {
+            looksLikeHex = decoded != nil
+            return BytesText.parse(cell)
+        }
+        guard let decoded else { throw ImportError("a cell is not hexadecimal; omit --hex") }
+        return decoded
+    }
 }
