@@ -63,8 +63,8 @@ public struct KvScan: Sendable, Equatable {
     /// Pairs at most; 0: the server's choice.
     public var limit: Int
     public var keysOnly: Bool
-/// Fill in `KvPair.expiry`. It has no effect with `keysOnly`.
-package var withExpiry: Bool = false
+    /// Fill in `KvPair.expiry`. It has no effect with `keysOnly`.
+    package var withExpiry: Bool = false
 
     public init(shard: ShardID, start: [UInt8] = [], end: [UInt8] = [], limit: Int = 0, keysOnly: Bool = false) {
         self.shard = shard
@@ -79,8 +79,8 @@ package var withExpiry: Bool = false
 public struct KvPair: Sendable, Equatable {
     public var key: [UInt8]
     public var value: [UInt8]
-/// In Unix milliseconds; `UInt64.max` for a key without a TTL, and 0 if it was not requested.
-package var expiry: UInt64 = 0
+    /// In Unix milliseconds; `UInt64.max` for a key without a TTL, and 0 if it was not requested.
+    package var expiry: UInt64 = 0
 
     public init(key: [UInt8], value: [UInt8]) {
         self.key = key

@@ -190,7 +190,8 @@ public struct GroupReader {
     /// - Parameter bytesMax: the page ends with the pair that reaches it, also of keys alone where the engine has read so
     ///   much for them: others wait until the page is made.
     public func scan(
-        _ shard: ShardID, start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, withExpiry: Bool = false, bytesMax: Int
+        _ shard: ShardID, start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, withExpiry: Bool = false,
+        bytesMax: Int
     ) throws(EngineError) -> Result<(pairs: [KvPair], more: Bool), KeyRefusal> {
         let family: FamilyID
         switch try serving(shard) {
@@ -223,7 +224,7 @@ public struct GroupReader {
                 }
                 let record = keysOnly ? [] : KeyRows.value(ofRecord: Array(value))
                 pairs.append(KvPair(key: Array(key.dropFirst()), value: record))
-if withExpiry, !keysOnly { pairs[pairs.count - 1].expiry = KeyRows.end(ofRecord: value) ?? .max }
+                if withExpiry, !keysOnly { pairs[pairs.count - 1].expiry = KeyRows.end(ofRecord: value) ?? .max }
                 bytes += key.count + record.count
             }
             if isShown == nil { break }

@@ -72,23 +72,23 @@ package enum BatchOperation: Equatable, Sendable {
 
     private static let forms =
         "lines are get KEY, put KEY VALUE, append KEY VALUE, delete KEY, or cas KEY EXPECTED VALUE"
-    
-/// Returns `nil` for a blank line or a comment.
-package init?(_ bytes: [UInt8], isQuoted: Bool = false) throws(Mistake) {
-guard var line = InputLine(bytes, isQuoted: isQuoted) else { return nil }
-do throws(InputLine.Failure) { self = try line.parse(Self.parse) } catch {
-throw Mistake(sentence: "\"\(line.excerpt)\" is not a valid operation; \(error.message(usage: Self.forms))")
-}
-}
 
-private static func parse(_ line: inout InputLine) throws(InputLine.Failure) -> BatchOperation {
-switch line.name {
-case "get": return .get(try line.key())
-case "put": return .put(try line.key(), try line.value())
-case "append": return .append(try line.key(), try line.value())
-case "delete": return .delete(try line.key())
-case "cas": return .compareAndSet(try line.key(), expected: try line.word(), value: try line.value())
-default: throw .malformed
-}
-}
+    /// Returns `nil` for a blank line or a comment.
+    package init?(_ bytes: [UInt8], isQuoted: Bool = false) throws(Mistake) {
+        guard var line = InputLine(bytes, isQuoted: isQuoted) else { return nil }
+        do throws(InputLine.Failure) { self = try line.parse(Self.parse) } catch {
+            throw Mistake(sentence: "\"\(line.excerpt)\" is not a valid operation; \(error.message(usage: Self.forms))")
+        }
+    }
+
+    private static func parse(_ line: inout InputLine) throws(InputLine.Failure) -> BatchOperation {
+        switch line.name {
+        case "get": return .get(try line.key())
+        case "put": return .put(try line.key(), try line.value())
+        case "append": return .append(try line.key(), try line.value())
+        case "delete": return .delete(try line.key())
+        case "cas": return .compareAndSet(try line.key(), expected: try line.word(), value: try line.value())
+        default: throw .malformed
+        }
+    }
 }

@@ -19,7 +19,7 @@ extension KvVerb {
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Execute the operations sequentially.") var inOrder = false
-@Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
+        @Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
 
         private static let runningMax = 256
 
@@ -28,7 +28,9 @@ extension KvVerb {
         func run() async throws {
             let client = cluster.makeClient()
             let feed = BatchFeed(runningMax: inOrder ? 1 : Self.runningMax)
-            try HostThread.detach(name: "input") { [quoted] in feed.read { await Self.carryOut($0, isQuoted: quoted, client) } }
+            try HostThread.detach(name: "input") { [quoted] in
+                feed.read { await Self.carryOut($0, isQuoted: quoted, client) }
+            }
             var worst = ExitCode.success
             var failure: OutputFailure?
             for await _ in feed.changes {
@@ -106,7 +108,9 @@ extension KvVerb {
             return object
         }
 
-        private static func carryOut(_ line: LineSplitter.Line, isQuoted: Bool, _ client: FlotillaClient) async -> BatchResult {
+        private static func carryOut(_ line: LineSplitter.Line, isQuoted: Bool, _ client: FlotillaClient) async
+            -> BatchResult
+        {
             guard case .whole(let bytes) = line else {
                 return BatchResult(
                     outcome: .error("the line exceeds the maximum key and value size"), exitCode: Exit.usage.rawValue)
@@ -116,7 +120,7 @@ extension KvVerb {
                 return BatchResult(outcome: .error(error.sentence), exitCode: Exit.usage.rawValue)
             }
             guard let operation else { return BatchResult(outcome: .blank, exitCode: 0) }
-do throws(ClientError) {
+            do throws(ClientError) {
                 let outcome = try await carryOut(operation, client)
                 let isThere =
                     switch outcome {

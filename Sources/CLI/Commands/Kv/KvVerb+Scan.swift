@@ -50,33 +50,36 @@ extension KvVerb {
         private func print(_ range: ScanRange, _ limit: Int) async throws {
             let client = cluster.makeClient()
             var failure: (any Error)?
-var isFirst: Bool = true
+            var isFirst: Bool = true
             try await report { () throws(ClientError) in
                 try await client.scan(start: range.start, end: range.end, limit: limit, keysOnly: keysOnly) { pairs in
-                    do { try cluster.format == .json ? writeElements(pairs, isFirst: isFirst) : write(pairs) } catch { failure = error }
-isFirst = false
+                    do { try cluster.format == .json ? writeElements(pairs, isFirst: isFirst) : write(pairs) } catch {
+                        failure = error
+                    }
+                    isFirst = false
                     return failure == nil && !StandardOutput.isReaderGone
                 }
             }
             if let failure { throw failure }
-if cluster.format == .json { try isFirst ? write([]) : StandardOutput.write("\n]\n") }
-}
+            if cluster.format == .json { try isFirst ? write([]) : StandardOutput.write("\n]\n") }
+        }
 
-/// Continues a JSON array.
-private func writeElements(_ pairs: [FlotillaClient.Pair], isFirst: Bool) throws {
-let elements: String.UTF8View.SubSequence = try jsonText(pairs.map(object)).utf8.dropFirst().dropLast("\n]\n".count)
-try StandardOutput.write([UInt8(ascii: isFirst ? "[" : ",")] + elements)
-}
+        /// Continues a JSON array.
+        private func writeElements(_ pairs: [FlotillaClient.Pair], isFirst: Bool) throws {
+            let elements: String.UTF8View.SubSequence = try jsonText(pairs.map(object)).utf8.dropFirst().dropLast(
+                "\n]\n".count)
+            try StandardOutput.write([UInt8(ascii: isFirst ? "[" : ",")] + elements)
+        }
 
-private func object(_ pair: FlotillaClient.Pair) -> JSONObject {
-var object: JSONObject = JSONObject()
-object.setBytes("key", pair.key)
-if !keysOnly { object.setBytes("value", pair.value) }
-return object
-}
+        private func object(_ pair: FlotillaClient.Pair) -> JSONObject {
+            var object: JSONObject = JSONObject()
+            object.setBytes("key", pair.key)
+            if !keysOnly { object.setBytes("value", pair.value) }
+            return object
+        }
 
-private func write(_ pairs: [FlotillaClient.Pair]) throws {
-if cluster.format == .json { return try writeJSON(pairs.map(object)) }
+        private func write(_ pairs: [FlotillaClient.Pair]) throws {
+            if cluster.format == .json { return try writeJSON(pairs.map(object)) }
             let isShown = StandardOutput.isTerminal
             var text: [UInt8] = []
             for pair in pairs {

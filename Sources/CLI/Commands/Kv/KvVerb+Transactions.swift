@@ -25,7 +25,7 @@ extension KvVerb {
                   printf 'add {ann}cash -5\\nadd {ann}spent 5\\n' | flotilla kv txn
                 """)
         @OptionGroup var cluster: ClusterOptions
-@Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
+        @Flag(help: ArgumentHelp(InputLine.quotingHelp)) var quoted: Bool = false
 
         func run() async throws {
             let lines = try StandardInput.readAll(atMost: Limits.requestBytesMax)
@@ -41,11 +41,11 @@ extension KvVerb {
             let client = cluster.makeClient()
             let outcome = try await report { () throws(ClientError) in try await client.transact(text.transaction) }
             let obstacle = Self.obstacle(outcome, text)
-let incomplete: [Int] = await text.reportIncompleteSteps(of: outcome, client)
+            let incomplete: [Int] = await text.reportIncompleteSteps(of: outcome, client)
             if cluster.format == .json {
                 var object = JSONObject()
                 object.set("succeeded", obstacle == nil)
-if !incomplete.isEmpty { object.set("incompleteLines", incomplete) }
+                if !incomplete.isEmpty { object.set("incompleteLines", incomplete) }
                 if let obstacle { object.set("error", obstacle) }
                 object.set("results", obstacle == nil ? outcome.answers.map { Self.object($0, outcome.time) } : [])
                 try obstacle == nil ? confirmJSON(object) : writeJSON(object)

@@ -17,7 +17,6 @@ package struct TransactionText {
         put-for DURATION KEY VALUE, append KEY VALUE, add KEY NUMBER, delete KEY, rename KEY OTHER, copy KEY OTHER, \
         keep-for DURATION KEY, keep KEY, list PREFIX, delete-all PREFIX, delete-range FIRST END
         """
-    
 
     package init(_ text: [UInt8], isQuoted: Bool = false) throws(Mistake) {
         var splitter = LineSplitter(bytesMax: Limits.requestBytesMax)
@@ -29,10 +28,11 @@ package struct TransactionText {
                 throw Mistake(sentence: "line \(number) exceeds the maximum key and value size")
             }
             guard var input = InputLine(bytes, isQuoted: isQuoted) else { continue }
-let item: Item
-do throws(InputLine.Failure) { item = try input.parse(Self.parse) } catch {
-throw Mistake(sentence: "line \(number), \"\(input.excerpt)\", is not valid: \(error.message(usage: Self.forms))")
-}
+            let item: Item
+            do throws(InputLine.Failure) { item = try input.parse(Self.parse) } catch {
+                throw Mistake(
+                    sentence: "line \(number), \"\(input.excerpt)\", is not valid: \(error.message(usage: Self.forms))")
+            }
             switch item {
             case .condition(let condition): transaction.guards.append(condition)
             case .step(let step):
@@ -74,44 +74,45 @@ throw Mistake(sentence: "line \(number), \"\(input.excerpt)\", is not valid: \(e
     }
 
     private static func parse(_ line: inout InputLine) throws(InputLine.Failure) -> Item {
-switch line.name {
-case "if": return .condition(KeyGuard(try line.key(), .equal(try line.value())))
-case "if-absent": return .condition(KeyGuard(try line.key(), .absent))
-case "if-present": return .condition(KeyGuard(try line.key(), .present))
-case "if-version":
-let key: [UInt8] = try line.key()
-guard let version = UInt64(try line.text()) else { throw .malformed }
-return .condition(KeyGuard(key, .version(version)))
-default: return .step(try step(&line))
-}
-}
+        switch line.name {
+        case "if": return .condition(KeyGuard(try line.key(), .equal(try line.value())))
+        case "if-absent": return .condition(KeyGuard(try line.key(), .absent))
+        case "if-present": return .condition(KeyGuard(try line.key(), .present))
+        case "if-version":
+            let key: [UInt8] = try line.key()
+            guard let version = UInt64(try line.text()) else { throw .malformed }
+            return .condition(KeyGuard(key, .version(version)))
+        default: return .step(try step(&line))
+        }
+    }
 
-private static func step(_ line: inout InputLine) throws(InputLine.Failure) -> KeyStep {
-let limit: Int = Limits.transactionKeysMax
-switch line.name {
-case "get": return KeyStep(try line.key(), .read)
-case "put": return KeyStep(try line.key(), .set(value: try line.value()))
-case "append": return KeyStep(try line.key(), .append(try line.value()))
-case "delete": return KeyStep(try line.key(), .delete())
-case "rename": return KeyStep(try line.key(), .rename(to: try line.key(takesRest: true), replaces: true))
-case "copy": return KeyStep(try line.key(), .copy(to: try line.key(takesRest: true), replaces: true))
-case "keep": return KeyStep(try line.key(), .limit(.endless))
-case "list": return KeyStep(try line.key(), .list(from: [], limit: limit))
-case "delete-all": return KeyStep(try line.key(), .deleteAll(limit: limit))
-case "delete-range":
-let (start, end): ([UInt8], [UInt8]) = (try line.key(), try line.key())
-return KeyStep(zip(start, end).prefix { $0 == $1 }.map { $0.0 }, .deleteRange(from: start, to: end, limit: limit))
-case "add":
-let (key, amount): ([UInt8], String) = (try line.key(), try line.text())
-if let integer = Int64(amount) { return KeyStep(key, .add(integer)) }
-guard DecimalNumber(Array(amount.utf8)) != nil else { throw .malformed }
-return KeyStep(key, .addDecimal(Array(amount.utf8)))
-case "put-for", "keep-for":
-// A TTL of 0 would delete the key.
-guard let ttl = GoDuration(argument: try line.text())?.value.milliseconds, ttl > 0 else { throw .malformed }
-if line.name == "keep-for" { return KeyStep(try line.key(takesRest: true), .limit(.lasts(ttl))) }
-return KeyStep(try line.key(), .set(value: try line.value(), .lasts(ttl)))
-default: throw .malformed
-}
-}
+    private static func step(_ line: inout InputLine) throws(InputLine.Failure) -> KeyStep {
+        let limit: Int = Limits.transactionKeysMax
+        switch line.name {
+        case "get": return KeyStep(try line.key(), .read)
+        case "put": return KeyStep(try line.key(), .set(value: try line.value()))
+        case "append": return KeyStep(try line.key(), .append(try line.value()))
+        case "delete": return KeyStep(try line.key(), .delete())
+        case "rename": return KeyStep(try line.key(), .rename(to: try line.key(takesRest: true), replaces: true))
+        case "copy": return KeyStep(try line.key(), .copy(to: try line.key(takesRest: true), replaces: true))
+        case "keep": return KeyStep(try line.key(), .limit(.endless))
+        case "list": return KeyStep(try line.key(), .list(from: [], limit: limit))
+        case "delete-all": return KeyStep(try line.key(), .deleteAll(limit: limit))
+        case "delete-range":
+            let (start, end): ([UInt8], [UInt8]) = (try line.key(), try line.key())
+            return KeyStep(
+                zip(start, end).prefix { $0 == $1 }.map { $0.0 }, .deleteRange(from: start, to: end, limit: limit))
+        case "add":
+            let (key, amount): ([UInt8], String) = (try line.key(), try line.text())
+            if let integer = Int64(amount) { return KeyStep(key, .add(integer)) }
+            guard DecimalNumber(Array(amount.utf8)) != nil else { throw .malformed }
+            return KeyStep(key, .addDecimal(Array(amount.utf8)))
+        case "put-for", "keep-for":
+            // A TTL of 0 would delete the key.
+            guard let ttl = GoDuration(argument: try line.text())?.value.milliseconds, ttl > 0 else { throw .malformed }
+            if line.name == "keep-for" { return KeyStep(try line.key(takesRest: true), .limit(.lasts(ttl))) }
+            return KeyStep(try line.key(), .set(value: try line.value(), .lasts(ttl)))
+        default: throw .malformed
+        }
+    }
 }

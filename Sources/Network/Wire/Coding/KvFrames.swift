@@ -199,7 +199,7 @@ extension KvRequest {
                 $0.field(3, scan.end)
                 $0.field(4, UInt64(UInt32(clamping: scan.limit)))
                 $0.field(5, scan.keysOnly)
-$0.field(6, scan.withExpiry)
+                $0.field(6, scan.withExpiry)
             }
         case .transact(let transaction, _): message.optionalField(18, transaction.wire.encoded)
         case .closeSession(let shard, _): message.field(16) { $0.field(1, UInt64(shard.rawValue)) }
@@ -309,7 +309,7 @@ extension KvResponse {
                     page.field(1, expecting: pair.key.count + pair.value.count + 4) {
                         $0.field(1, pair.key)
                         $0.field(2, pair.value)
-$0.field(3, pair.expiry)
+                        $0.field(3, pair.expiry)
                     }
                 }
                 page.field(2, more)

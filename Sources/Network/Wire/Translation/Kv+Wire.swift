@@ -26,10 +26,10 @@ extension KvRequest {
                     value: swap.hasValue ? swap.value.array : nil))
         case .scan(let scan):
             var page: KvScan = KvScan(
-                    shard: ShardID(scan.shard), start: scan.start.array, end: scan.end.array,
-                    limit: Int(scan.limit), keysOnly: scan.keysOnly)
-page.withExpiry = scan.withExpiry
-operation = .scan(page)
+                shard: ShardID(scan.shard), start: scan.start.array, end: scan.end.array,
+                limit: Int(scan.limit), keysOnly: scan.keysOnly)
+            page.withExpiry = scan.withExpiry
+            operation = .scan(page)
         case .closeSession(let close):
             operation = .closeSession(ShardID(close.shard), token: wire.session.array)
         case .listSessions(let list):
@@ -72,7 +72,7 @@ operation = .scan(page)
             wire.scan.end = Data(scan.end)
             wire.scan.limit = UInt32(clamping: scan.limit)
             wire.scan.keysOnly = scan.keysOnly
-wire.scan.withExpiry = scan.withExpiry
+            wire.scan.withExpiry = scan.withExpiry
         case .write(let key, let operation, let stamp):
             switch operation {
             case .put(let value):
@@ -117,11 +117,12 @@ extension KvResponse {
             case .delete(let deleted): .written(.deleted(existed: deleted.existed))
             case .compareAndSet(let compared): .written(.compared(succeeded: compared.succeeded))
             case .scan(let page):
-                .page(pairs: page.pairs.map { row in
-var pair: KvPair = KvPair(key: row.key.array, value: row.value.array)
-pair.expiry = row.endMs
-return pair
-}, more: page.more)
+                .page(
+                    pairs: page.pairs.map { row in
+                        var pair: KvPair = KvPair(key: row.key.array, value: row.value.array)
+                        pair.expiry = row.endMs
+                        return pair
+                    }, more: page.more)
             case .sessions(let page):
                 .sessions(
                     page.sessions.map {
@@ -152,7 +153,7 @@ return pair
                 var row = Flotilla_V1_Pair()
                 row.key = Data(pair.key)
                 row.value = Data(pair.value)
-row.endMs = pair.expiry
+                row.endMs = pair.expiry
                 return row
             }
         case .sessions(let sessions, let more, let logTime):

@@ -3,80 +3,97 @@ package import Keyspace
 
 /// One key of an imported file.
 package struct TransferRecord: Sendable, Equatable {
-/// A JSON member or a CSV column.
-enum Field: String, CaseIterable {
-case key, keyBase64, value, valueBase64, endMs, ttl, remainingMilliseconds, encoding, shard, version
+    /// A JSON member or a CSV column.
+    enum Field: String, CaseIterable {
+        case key, keyBase64, value, valueBase64, endMs, ttl, remainingMilliseconds, encoding, shard, version
 
-private static let byName: [String: Field] = Dictionary(uniqueKeysWithValues: allCases.map { ($0.rawValue.lowercased(), $0) })
+        private static let byName: [String: Field] = Dictionary(
+            uniqueKeysWithValues: allCases.map { ($0.rawValue.lowercased(), $0) })
 
-/// An unknown field may hold an expiry, so it is not ignored.
-init(name: String) throws(ImportError) {
-guard let field = Field(rawValue: name) ?? Self.byName[name.lowercased()] else {
-throw ImportError("unknown field \(String(name.prefix(40)).debugDescription); remove it, or name it key, value, ttl (seconds) or endMs")
-}
-self = field
-}
-}
+        /// An unknown field may hold an expiry, so it is not ignored.
+        init(name: String) throws(ImportError) {
+            guard let field = Field(rawValue: name) ?? Self.byName[name.lowercased()] else {
+                throw ImportError(
+                    "unknown field \(String(name.prefix(40)).debugDescription); remove it, or name it key, value, ttl (seconds) or endMs"
+                )
+            }
+            self = field
+        }
+    }
 
-package let key: [UInt8]
-package let value: [UInt8]
-package let expiry: KeyLifetime
+    package let key: [UInt8]
+    package let value: [UInt8]
+    package let expiry: KeyLifetime
 
-init(_ fields: [Field: [UInt8]]) throws(ImportError) {
-key = try Self.bytes(.key, or: .keyBase64, in: fields)
-value = try Self.bytes(.value, or: .valueBase64, in: fields)
-expiry = try Self.expiry(in: fields)
-do throws(KeyspaceError) {
-try Limits.check(key: key)
-try Limits.check(value: value)
-} catch { throw ImportError(error.description) }
-}
+    init(_ fields: [Field: [UInt8]]) throws(ImportError) {
+        key = try Self.bytes(.key, or: .keyBase64, in: fields)
+        value = try Self.bytes(.value, or: .valueBase64, in: fields)
+        expiry = try Self.expiry(in: fields)
+        do throws(KeyspaceError) {
+            try Limits.check(key: key)
+            try Limits.check(value: value)
+        } catch { throw ImportError(error.description) }
+    }
 
-private static func bytes(_ plain: Field, or encoded: Field, in fields: [Field: [UInt8]]) throws(ImportError) -> [UInt8] {
-guard let base64 = fields[encoded], !base64.isEmpty || fields[plain] == nil else {
-guard let bytes = fields[plain] else { throw ImportError("the \(plain) is missing") }
-return bytes
-}
-guard fields[plain]?.isEmpty != false else { throw ImportError("give \(plain) or \(encoded), not both") }
-guard let decoded = Data(base64Encoded: Data(base64)) else { throw ImportError("\(encoded) is not valid Base64") }
-return Array(decoded)
-}
+    private static func bytes(_ plain: Field, or encoded: Field, in fields: [Field: [UInt8]]) throws(ImportError)
+        -> [UInt8]
+    {
+        guard let base64 = fields[encoded], !base64.isEmpty || fields[plain] == nil else {
+            guard let bytes = fields[plain] else { throw ImportError("the \(plain) is missing") }
+            return bytes
+        }
+        guard fields[plain]?.isEmpty != false else { throw ImportError("give \(plain) or \(encoded), not both") }
+        guard let decoded = Data(base64Encoded: Data(base64)) else {
+            throw ImportError("\(encoded) is not valid Base64")
+        }
+        return Array(decoded)
+    }
 
-private static func expiry(in fields: [Field: [UInt8]]) throws(ImportError) -> KeyLifetime {
-var expiry: KeyLifetime = .endless
-for field in [Field.endMs, .ttl, .remainingMilliseconds] {
-guard let digits = fields[field], !digits.isEmpty else { continue }
-guard expiry == .endless else { throw ImportError("there are two expiries; give endMs or a TTL") }
-let (text, unit): (String, UInt64) = (String(decoding: digits.prefix(40), as: UTF8.self), field == .ttl ? 1_000 : 1)
-guard let number = UInt64(text), number > 0, number <= Limits.timeMax / unit else {
-throw ImportError("\(field) is \(text.debugDescription); give a positive whole number, or leave it empty")
-}
-expiry = field == .endMs ? .until(number) : .lasts(number * unit)
-}
-return expiry
-}
+    private static func expiry(in fields: [Field: [UInt8]]) throws(ImportError) -> KeyLifetime {
+        var expiry: KeyLifetime = .endless
+        for field in [Field.endMs, .ttl, .remainingMilliseconds] {
+            guard let digits = fields[field], !digits.isEmpty else { continue }
+            guard expiry == .endless else { throw ImportError("there are two expiries; give endMs or a TTL") }
+            let (text, unit): (String, UInt64) = (
+                String(decoding: digits.prefix(40), as: UTF8.self), field == .ttl ? 1_000 : 1
+            )
+            guard let number = UInt64(text), number > 0, number <= Limits.timeMax / unit else {
+                throw ImportError(
+                    "\(field) is \(text.debugDescription); give a positive whole number, or leave it empty")
+            }
+            expiry = field == .endMs ? .until(number) : .lasts(number * unit)
+        }
+        return expiry
+    }
 }
 
 extension TransferRecord {
-/// The members of one line of JSON.
-struct JSONFields: Decodable {
-var fields: [Field: [UInt8]] = [:]
+    /// The members of one line of JSON.
+    struct JSONFields: Decodable {
+        var fields: [Field: [UInt8]] = [:]
 
-init(from decoder: any Decoder) throws {
-let object: KeyedDecodingContainer<JSONObject.Key> = try decoder.container(keyedBy: JSONObject.Key.self)
-for name in object.allKeys where try !object.decodeNil(forKey: name) {
-let field: Field = try Field(name: name.stringValue)
-let text: String?
-switch field {
-case .shard, .version: continue
-case .encoding: throw ImportError("encoding is a CSV column; use keyBase64 and valueBase64 in JSON")
-case .key, .keyBase64, .value, .valueBase64: text = try? object.decode(String.self, forKey: name)
-case .endMs, .ttl, .remainingMilliseconds:
-text = (try? object.decode(Int64.self, forKey: name)).map { String($0) } ?? (try? object.decode(String.self, forKey: name))
-}
-guard let text else { throw ImportError("\(field) has the wrong type; keys and values are strings, and times are whole numbers") }
-guard fields.updateValue(Array(text.utf8), forKey: field) == nil else { throw ImportError("\(field) appears twice") }
-}
-}
-}
+        init(from decoder: any Decoder) throws {
+            let object: KeyedDecodingContainer<JSONObject.Key> = try decoder.container(keyedBy: JSONObject.Key.self)
+            for name in object.allKeys where try !object.decodeNil(forKey: name) {
+                let field: Field = try Field(name: name.stringValue)
+                let text: String?
+                switch field {
+                case .shard, .version: continue
+                case .encoding: throw ImportError("encoding is a CSV column; use keyBase64 and valueBase64 in JSON")
+                case .key, .keyBase64, .value, .valueBase64: text = try? object.decode(String.self, forKey: name)
+                case .endMs, .ttl, .remainingMilliseconds:
+                    text =
+                        (try? object.decode(Int64.self, forKey: name)).map { String($0) }
+                        ?? (try? object.decode(String.self, forKey: name))
+                }
+                guard let text else {
+                    throw ImportError(
+                        "\(field) has the wrong type; keys and values are strings, and times are whole numbers")
+                }
+                guard fields.updateValue(Array(text.utf8), forKey: field) == nil else {
+                    throw ImportError("\(field) appears twice")
+                }
+            }
+        }
+    }
 }
