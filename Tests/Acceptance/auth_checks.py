@@ -298,7 +298,8 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
             ]
             require(all(b"hotKeys" in body and b"hidden" not in body for body in seen), "a hot key is visible")
 
-            views = "dashboard topology metrics moves events history stream shards/0/content plan?join=7=127.0.0.1:1".split()
+            views = "dashboard topology metrics moves events history stream shards/0/content".split()
+            views.append("plan?join=7=127.0.0.1:1")
             for path, body, expected in [
                 ("/healthz", None, [200] * 5),
                 ("/", None, [401, 401, 403, 200, 200]),
