@@ -17,7 +17,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Enable: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Require a user for every request, and enforce roles.")
+            commandName: "enable", abstract: "Require a user for every request, and enforce roles.")
 
         @Flag(help: "Proceed although some nodes are unreachable.") var force: Bool = false
         @OptionGroup var cluster: ClusterOptions
@@ -27,7 +27,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Disable: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Give every client admin rights. Users and roles are kept.")
+            commandName: "disable", abstract: "Give every client admin rights. Users and roles are kept.")
 
         @OptionGroup var cluster: ClusterOptions
 
@@ -36,7 +36,7 @@ struct AuthCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Print whether authentication is enabled, and your user and permissions.")
+            commandName: "status", abstract: "Print whether authentication is enabled, and your user and permissions.")
 
         @OptionGroup var cluster: ClusterOptions
 

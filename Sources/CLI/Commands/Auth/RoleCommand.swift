@@ -16,7 +16,8 @@ struct RoleCommand: AsyncParsableCommand {
         subcommands: [Add.self, Remove.self, List.self, GrantPermissions.self, Revoke.self])
 
     struct Add: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Create a role.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "add", abstract: "Create a role.")
 
         @Argument(help: "The role's name.") var name: String
         @OptionGroup var permissions: PermissionOptions
@@ -27,7 +28,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Delete a role, and take it from its users.")
+            commandName: "remove", abstract: "Delete a role, and take it from its users.")
 
         @Argument(help: "The role's name.") var name: String
         @OptionGroup var cluster: ClusterOptions
@@ -37,7 +38,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "List the roles and their permissions.")
+            commandName: "list", abstract: "List the roles and their permissions.")
 
         @OptionGroup var cluster: ClusterOptions
 
@@ -70,7 +71,7 @@ struct RoleCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Remove permissions from a role.")
+            commandName: "revoke", abstract: "Remove permissions from a role.")
 
         @Argument(help: "The role's name.") var name: String
         @OptionGroup var permissions: PermissionOptions

@@ -15,7 +15,7 @@ struct UserCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Create a user. Prompts for a password.")
+            commandName: "add", abstract: "Create a user. Prompts for a password.")
 
         @Argument(help: "The user's name.") var name: String
         @Option(help: "A role to grant. Repeatable.") var role: [String] = []
@@ -27,7 +27,7 @@ struct UserCommand: AsyncParsableCommand {
 
     struct Passwd: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "Change a user's password, and end the logins that used the old one.")
+            commandName: "passwd", abstract: "Change a user's password, and end the logins that used the old one.")
 
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var password: NewPasswordOptions
@@ -37,7 +37,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct Remove: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Delete a user.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "remove", abstract: "Delete a user.")
 
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var cluster: ClusterOptions
@@ -47,7 +48,7 @@ struct UserCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            abstract: "List the users and their roles.")
+            commandName: "list", abstract: "List the users and their roles.")
 
         @OptionGroup var cluster: ClusterOptions
 
@@ -73,7 +74,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 
     struct Revoke: AsyncParsableCommand {
-        static let configuration: CommandConfiguration = CommandConfiguration(abstract: "Take roles from a user.")
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "revoke", abstract: "Take roles from a user.")
 
         @Argument(help: "The user's name.") var name: String
         @Argument(help: "One or more roles.") var roles: [String]
