@@ -67,11 +67,15 @@ final class Forwarder: Sendable {
     private func encode(_ request: Request, encodesBatches: Bool) -> KvRequest.Operation? {
         switch request.operation {
         case .execute(let batch):
-            guard encodesBatches, batch.first.form == .transaction else {
-                return batch.first.releasedRequest(request.session)
+            // The released form shares its values with the request, while an encoded batch is a copy.
+            if batch.count == 1 || !encodesBatches, let released = batch.first.releasedRequest(request.session) {
+                return released
             }
+            guard encodesBatches else { return nil }
+            var writer: ByteWriter = ByteWriter(reserving: batch.payloadBytes + 64)
+            batch.encode(to: &writer)
             var transaction: KvTransaction = KvTransaction([])
-            transaction.encodedBatch = ByteWriter.bytes(batch.encode)
+            transaction.encodedBatch = writer.bytes
             return .transact(transaction, request.session)
         case .scan(let scan): return .scan(scan)
         case .listSessions(let page): return .listSessions(page)
