@@ -538,8 +538,7 @@ def a_node_serves_metrics_under_etcds_names(engine):
         left, *others = cluster.group(100)
         for node in others:
             node.kill()
-        answer = wait_for("not ready", lambda: (lambda a: a.status == 503 and a)(ask(left.http, "/readyz")))
-        require(b"knows no leader" in answer.body, f"{answer.body}")
+        wait_for("not ready", lambda: (lambda a: a.status == 503 and b"knows no leader" in a.body)(ask(left.http, "/readyz")))
         require(ask(left.http, "/healthz").status == 200, "not alive")
         require(metrics(left)["flotilla_server_has_leader"] == 0, "a leader from nowhere")
         # A port in use.
