@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import FlotillaAdmission
 internal import FlotillaDataModel
 internal import FlotillaRESP
 internal import FlotillaTelemetry
@@ -25,7 +26,8 @@ extension RedisConnection {
                 break
             }
         }
-        guard queue.hasWrites else {
+        // The connection may have been closed to free its memory.
+        guard queue.hasWrites, !desk.memory.isFull(for: holder) else {
             caller.cancel()
             (arrivals, queue) = (nil, CommandQueue(isProxy: desk.isProxy))
             return hold(0)

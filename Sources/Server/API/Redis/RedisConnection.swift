@@ -187,6 +187,8 @@ final class RedisConnection: ChannelInboundHandler {
             send(context)
             guard hasMore, hasRoom(context) else { break }
         }
+        // Admission compares this connection with others by the bytes that each holds.
+        hold(heldBytes)
         startRound(context)
         continueBacklog(context)
         if isInUse == owed.isEmpty, let number {
@@ -197,7 +199,6 @@ final class RedisConnection: ChannelInboundHandler {
         let isBackedUp =
             next != nil || !backlog.isEmpty || running > 0 && isExclusive && decoder.heldBytes > Self.freeBytes
         read(isEnding || hasRoom(context) && !isBackedUp || readsAhead(context), context)
-        hold(heldBytes)
         if holdsMuch { watch(context) }
     }
 
