@@ -95,7 +95,8 @@ def ours(counts, kind):
 
 
 # Of a lone caller, who has each frame, round and batch to himself: 33 and 16 were counted.
-ALLOCATIONS = {"put": 42, "get": 22}
+# The request pipeline adds four to each.
+ALLOCATIONS = {"put": 46, "get": 26}
 # In so long a time ticks and heartbeats stay within that.
 SECONDS_MAX = 4
 
