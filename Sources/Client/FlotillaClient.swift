@@ -25,6 +25,9 @@ public final class FlotillaClient: Sendable {
         public var sessionLifetime: Duration = .seconds(3_600)
         /// TLS and credentials.
         public var security: ClientSecurity = .plaintext
+        /// Spreads reads over all replicas of a group. They stay linearizable, at the cost of a round trip from the
+        /// follower to its leader. A read that a follower cannot serve is retried on the leader.
+        public var followerReads: Bool = false
 
         public init() {}
     }
@@ -293,6 +296,7 @@ public final class FlotillaClient: Sendable {
     ) async throws(ClientError) -> KvResponse.Result {
         try checkCanStart()
         var call = started
+        call.allowsFollower = options.followerReads
         let step = begin(&call)
         return try await carryOn(&call, from: step, operation)
     }

@@ -78,6 +78,18 @@ public struct DecimalNumber: Sendable, Equatable {
         return sum.digits.count - sum.decimals <= Self.exponentMax + 1 ? sum : nil
     }
 
+    /// For a number exactly halfway between two possible sums, one that is slightly closer to zero; otherwise `nil`.
+    ///
+    /// Sums round ties away from zero, so adding such a number and subtracting it again would leave a remainder.
+    package var breakingTie: DecimalNumber? {
+        let surplus: Int = decimals - Self.decimalsMax
+        guard surplus > 0, digits.starts(with: [UInt8](repeating: 0, count: surplus - 1) + [5]) else { return nil }
+        var smaller: DecimalNumber = self
+        smaller.digits.replaceSubrange(..<surplus, with: [9, 4])
+        smaller.decimals = Self.decimalsMax + 2
+        return smaller
+    }
+
     private mutating func extend(to decimals: Int) {
         digits.insert(contentsOf: repeatElement(0, count: decimals - self.decimals), at: 0)
         self.decimals = decimals

@@ -24,6 +24,8 @@ public struct KvRequest: Sendable, Equatable {
     package var onBehalfOf: String?
     /// Asks a node that does not serve the key to forward the request instead of returning a redirect.
     public var forward: Bool = false
+    /// Lets a follower serve a read, which stays linearizable.
+    public var followerRead: Bool = false
 
     public init(id: UInt64, config: UInt64 = 0, cluster: UInt64 = 0, _ operation: Operation) {
         self.id = id

@@ -29,6 +29,8 @@ public struct Message: Sendable, Equatable {
     /// The sender's clock in Unix milliseconds, or 0 if unknown. Set by the driver.
     public var clock: Milliseconds = 0
     public var body: Body
+    /// Makes it a version-3 message, which release 70b7754 refuses.
+    package var readIndex: ReadIndexMessage?
 
     public init(
         from: ReplicaID, to: ReplicaID, fromIncarnation: Incarnation = Incarnation(high: 0, low: 0),
@@ -55,7 +57,8 @@ public struct Message: Sendable, Equatable {
     }
 
     public func encode(to writer: inout ByteWriter) {
-        writer.byte(clock > 0 ? 2 : 1)
+        let version: UInt8 = readIndex != nil ? 3 : clock > 0 ? 2 : 1
+        writer.byte(version)
         writer.varint(from.rawValue)
         writer.varint(to.rawValue)
         for life in [fromIncarnation, toIncarnation] {
@@ -63,7 +66,8 @@ public struct Message: Sendable, Equatable {
             writer.fixed64(life.low.byteSwapped)
         }
         writer.varint(term)
-        if clock > 0 { writer.varint(clock) }
+        if version >= 2 { writer.varint(clock) }
+        readIndex?.encode(to: &writer)
         switch body {
         case .requestVote(let last, let isPreVote, let force):
             writer.byte(1)
@@ -103,13 +107,14 @@ public struct Message: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "Raft message")
         let version = try reader.byte()
-        guard version == 1 || version == 2 else { throw CodingError("Raft message (unknown version)") }
+        guard (1...3).contains(version) else { throw CodingError("Raft message (unknown version)") }
         from = ReplicaID(try reader.varint())
         to = ReplicaID(try reader.varint())
         fromIncarnation = try Incarnation(from: &reader)
         toIncarnation = try Incarnation(from: &reader)
         term = try reader.varint()
-        if version == 2 { clock = try reader.varint() }
+        if version >= 2 { clock = try reader.varint() }
+        if version == 3 { readIndex = try ReadIndexMessage(from: &reader) }
         switch try reader.byte() {
         case 1:
             let last = LogPosition(index: try reader.varint(), term: try reader.varint())

@@ -14,6 +14,21 @@ extension RaftCore {
         return true
     }
 
+    /// Queues a follower's ReadIndex request. The follower repeats one that is dropped.
+    mutating func receiveReadIndexRequest(_ id: UInt64, from follower: ReplicaID) {
+        guard progress[follower] != nil, read(token: id) else { return }
+        reads[reads.count - 1].follower = follower
+        // The read waits for entries that a thrifty leader would hold back.
+        thrift.owesEntries = true
+    }
+
+    private mutating func respond(to peer: ReplicaID, _ read: PendingRead) {
+        guard let follower = progress[peer] else { return }
+        var message: Message = envelope(.heartbeat(commit: commitKnown(to: follower), round: readRound), to: peer)
+        message.readIndex = .response(id: read.token, index: read.index, time: nil)
+        output.messages.append(message)
+    }
+
     /// Opens one round for all reads that have queued. A lease would come in here, and confirm them without one: the driver hears
     /// only that a read is confirmed, and at which index.
     mutating func startReadRound() {
@@ -50,7 +65,11 @@ extension RaftCore {
         var count = 0
         for read in reads {
             guard let round = read.round, round <= confirmed else { break }
-            output.confirmedReads.append((token: read.token, index: read.index))
+            if let follower = read.follower {
+                respond(to: follower, read)
+            } else {
+                output.confirmedReads.append((token: read.token, index: read.index))
+            }
             count += 1
         }
         if count > 0 { reads.removeFirst(count) }

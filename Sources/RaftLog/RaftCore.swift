@@ -147,6 +147,8 @@ public struct RaftCore: Sendable {
         var token: UInt64
         var round: UInt64?
         var index: LogIndex = 0
+        /// Set for a ReadIndex request, whose ID is `token`.
+        var follower: ReplicaID?
     }
 
     /// What the core wants done.
@@ -348,7 +350,7 @@ public struct RaftCore: Sendable {
         leader = newLeader
         votes = [:]
         if wasLeader {
-            output.failedReads += reads.map(\.token)
+            output.failedReads += reads.filter { $0.follower == nil }.map(\.token)
             output.leadershipLost = true
             reads = []
             progress = [:]

@@ -89,6 +89,7 @@ public struct ReplicaDriver: Sendable {
     /// until the snapshot is flipped in.
     private var visible: LogIndex
     private var waitingReads: [(index: LogIndex, token: UInt64)] = []
+    var followerReads: FollowerReads
     /// Empty, for the next `readyReads`.
     private var roomForReads: [UInt64] = []
     private var install: SnapshotInstall?
@@ -126,6 +127,7 @@ public struct ReplicaDriver: Sendable {
             stored: state.stored, unapplied: state.unapplied, applied: state.applied.index,
             membership: state.membership, seed: seed, now: now, incarnation: incarnation)
         clock = GroupClock(process: seed, electionTimeout: configuration.core.electionTimeout)
+        followerReads = FollowerReads(seed: seed)
         disk = DiskWatch(electionTimeout: configuration.core.electionTimeout)
         nextToApply = state.applied.index + 1
         visible = state.applied.index
@@ -187,6 +189,14 @@ public struct ReplicaDriver: Sendable {
         // A candidate may be newer than the membership that is applied here, also as a life of a known member: its log says
         // whether it is, and it may be the only one who can lead.
         case .heartbeat, .timeoutNow, .requestVote: break
+        }
+        switch message.readIndex {
+        case .request(let id)?:
+            // It is no sign that heartbeats reach the follower, so it must not count as their reply.
+            return core.receiveReadIndexRequest(id, from: message.from)
+        case .response(let id, let index, let time)?:
+            followerReads.confirm(id, at: LogPosition(index: index, term: message.term), time: time, now: now)
+        case nil: break
         }
         core.receive(message, now: now)
     }
@@ -388,9 +398,10 @@ public struct ReplicaDriver: Sendable {
             clock.noteRound(core.readRound, term: core.term, now: now)
         }
         var effects = Effects()
+        swap(&effects.readyReads, &roomForReads)
+        if followerReads.count > 0 { followerReads.advance(&core, visible: visible, now: now, &effects) }
         var output = core.takeOutput()
         swap(&effects.messages, &output.messages)
-        swap(&effects.readyReads, &roomForReads)
         if output.leadershipLost {
             effects.unknownProposals += proposals.values.map(\.token).sorted()
             proposals = [:]
@@ -421,9 +432,9 @@ public struct ReplicaDriver: Sendable {
         effects.messages += released
         released.recycle()
 
-        effects.failedReads = output.failedReads
+        effects.failedReads += output.failedReads
         collectReads(output, &effects)
-        stamp(&effects.messages)
+        stamp(&effects.messages, now: now)
         output.confirmedReads.recycle()
         if core.output.confirmedReads.isEmpty { swap(&core.output.confirmedReads, &output.confirmedReads) }
         return effects
@@ -514,12 +525,12 @@ public struct ReplicaDriver: Sendable {
     /// No client waits for what a follower applies, and rows that many entries change are written once for all of them.
     private var gathersCommands: Bool {
         configuration.core.isThrifty && !owesApplying && core.role == .follower && !core.hasCommittedChangeUnapplied
-            && core.unappliedBytes < RaftCore.Thrift.heldBytesMax
+            && core.unappliedBytes < RaftCore.Thrift.heldBytesMax && !followerReads.awaitsApply
     }
 
     /// Nothing is under way: a tick has nothing to do before this time, unless an input comes that changes it.
     package var restsUntil: Milliseconds? {
-        guard pending.isEmpty, core.applied == core.lastPosition.index else { return nil }
+        guard pending.isEmpty, followerReads.count == 0, core.applied == core.lastPosition.index else { return nil }
         guard core.isLeader else { return core.role == .follower ? core.electionDeadline : nil }
         let isAllSaid = core.progress.values.allSatisfy { $0.announcedCommit >= core.commit }
         return isAllSaid && core.reads.isEmpty ? core.heartbeatDeadline : nil
@@ -577,8 +588,11 @@ public struct ReplicaDriver: Sendable {
         }
     }
 
-    private func stamp(_ messages: inout [Message]) {
+    private mutating func stamp(_ messages: inout [Message], now: Milliseconds) {
         for index in messages.indices {
+            if case .response(let id, let commit, _)? = messages[index].readIndex {
+                messages[index].readIndex = .response(id: id, index: commit, time: time(now: now))
+            }
             messages[index].fromIncarnation = incarnation
             // A clock makes it a version-2 message. Release cada8d8 refuses those, so it never gets entries that it would skip.
             messages[index].clock = clock.ownTime(core.now)

@@ -36,6 +36,7 @@ import package_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
+import redis_mode_checks  # noqa: F401
 import redis_pipeline_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401

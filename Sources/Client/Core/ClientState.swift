@@ -28,6 +28,7 @@ package struct ClientState: Sendable {
         self.attemptPatience = attemptPatience
         sessions = SessionTable(lifetime: sessionLifetime.wholeMilliseconds)
         jitter = Jitter(seed: seed)
+        routes.firstReplica = Int(seed >> 48)
     }
 
     package enum MapWish: Sendable, Equatable {

@@ -29,6 +29,7 @@ package struct KvCall: Sendable {
         /// Of a write.
         package var stamp: SessionStamp?
         package var patience: Patience
+        package var isFollowerRead: Bool = false
     }
 
     package enum Step: Sendable, Equatable {
@@ -58,6 +59,8 @@ package struct KvCall: Sendable {
     package var relaysSessionErrors: Bool = false
     /// The original caller of a forwarded request.
     package var onBehalfOf: String?
+    /// The first attempt of a read may go to any replica. Retries go to the leader.
+    package var allowsFollower: Bool = false
 
     private let subject: Subject
     private let isWrite: Bool
@@ -120,11 +123,12 @@ package struct KvCall: Sendable {
         guard case .asking(let ask) = phase else {
             invariantFailure("unexpected response with no pending request: \(outcome)")
         }
+        if ask.isFollowerRead { state.routes.noteFollowerRead(outcome, at: ask.address, now: now) }
         switch outcome {
         case .answered(let response):
             silentSince = nil
             if case .failed(let error) = response.result { return refused(error, by: ask, &state, now) }
-            state.routes.leads(ask.address, in: ask.group)
+            if !ask.isFollowerRead { state.routes.leads(ask.address, in: ask.group) }
             return finish(.done(response.result), &state)
         case .lost:
             mayHaveRun = true
@@ -201,7 +205,9 @@ package struct KvCall: Sendable {
             }
         }
         let round: Int = chase.rounds
-        guard let group = state.routes.group(of: shard), let address = node(of: group, &state) else {
+        let replica: String? =
+            exchange(&allowsFollower, with: false) && !changes ? state.routes.replica(of: shard, now: now) : nil
+        guard let group = state.routes.group(of: shard), let address = replica ?? node(of: group, &state) else {
             reason = "no group serves the key's shard yet; join one with `controller join`"
             return again(after: Self.withoutGroup, mapBeyond: .some(nil), &state, now)
         }
@@ -211,7 +217,7 @@ package struct KvCall: Sendable {
         let ask = Ask(
             address: address, group: group, config: state.routes.number, cluster: state.routes.cluster,
             stamp: write.map { state.sessions.stamp($0) },
-            patience: Patience(silence: state.attemptPatience, end: end))
+            patience: Patience(silence: state.attemptPatience, end: end), isFollowerRead: replica != nil)
         phase = .asking(ask)
         silentSince = silentSince ?? now
         return .ask(ask)
@@ -404,6 +410,7 @@ extension KvCall {
     package func request(_ ask: Ask, _ operation: KvRequest.Operation) -> KvRequest {
         var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation)
         request.onBehalfOf = onBehalfOf
+        request.followerRead = ask.isFollowerRead
         return request
     }
 }

@@ -11,6 +11,11 @@ package struct RoutingTable: Sendable {
     /// Shards that were handed over since the map was made, by the word of who had them.
     private var moved: [ShardID: ShardOwner] = [:]
     private var turn = 0
+    /// Replicas that get no follower reads until the given time.
+    private var avoided: [String: Duration] = [:]
+    private var replicaTurns: [GroupID: Int] = [:]
+    /// Differs between clients, so that short-lived ones spread their reads too.
+    var firstReplica: Int = 0
 
     package init() {}
 
@@ -55,6 +60,29 @@ package struct RoutingTable: Sendable {
         if let leader = leaders[gid], chase.mayAsk(leader) { return leader }
         guard let group = map?.groups[gid] else { return nil }
         return chase.next(of: group.addresses, leader: nil, turn: &turn)
+    }
+
+    /// The next replica for a follower read, in round-robin order.
+    mutating func replica(of shard: ShardID, now: Duration) -> String? {
+        guard let gid = group(of: shard), let addresses = map?.groups[gid]?.addresses else { return nil }
+        for _ in addresses {
+            let index: Int = (replicaTurns[gid] ?? firstReplica) % addresses.count
+            replicaTurns[gid] = index + 1
+            if avoided[addresses[index]] ?? now <= now { return addresses[index] }
+        }
+        return nil
+    }
+
+    /// Avoids a replica that failed a read. A silent one is avoided for longer, because each try costs a timeout.
+    mutating func noteFollowerRead(_ outcome: AskOutcome, at address: String, now: Duration) {
+        var duration: Duration = .seconds(30)
+        if case .answered(let response) = outcome {
+            guard case .failed(let error) = response.result, [.notLeader, .noLeader, .unavailable].contains(error.code)
+            else { return }
+            duration = .seconds(2)
+        }
+        avoided = avoided.filter { $0.value > now }
+        avoided[address] = now + duration
     }
 
     package mutating func leads(_ address: String, in gid: GroupID) {

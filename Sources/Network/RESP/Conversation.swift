@@ -130,9 +130,16 @@ public struct Conversation: Sendable {
     /// The node answers for the keys of all others too.
     private let isProxied: Bool
 
-    public init(id: Int64, password: [UInt8]?, isProxied: Bool = false) {
+    public private(set) var database: RedisDatabase
+    /// Set by `READONLY`.
+    public private(set) var allowsFollowerReads: Bool = false
+    /// The role that `HELLO` reports.
+    package var isReplica: @Sendable () -> Bool = { false }
+
+    public init(id: Int64, password: [UInt8]?, isProxied: Bool = false, isStandalone: Bool = false) {
         self.id = id
-        self.isProxied = isProxied
+        self.isProxied = isProxied || isStandalone
+        database = isStandalone ? RedisDatabase.standalone[0] : .keyspace
         login = RedisLogin(sharedPassword: password)
     }
 
@@ -145,7 +152,7 @@ public struct Conversation: Sendable {
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
     public mutating func decodeGet(_ key: [UInt8]) -> Turn {
         lastCommand = "get"
-        return .take(Transaction(get: key, form: .transaction), nil, Reading(of: Command.value))
+        return .take(Transaction(get: database.storedKey(key), form: .transaction), nil, Reading(of: Command.value))
     }
 
     /// Of what it keeps until a transaction is carried out.
@@ -156,9 +163,18 @@ public struct Conversation: Sendable {
     /// - Parameter words: the command's name and arguments; at least the name.
     /// - Returns: what becomes of it, and whether its client wants no answer.
     public mutating func hear(_ words: [[UInt8]]) -> (turn: Turn, isMuted: Bool) {
+        process { $0.understand(words) }
+    }
+
+    /// Refuses a command that the decoder has discarded.
+    public mutating func reject(_ error: ProtocolError) -> (turn: Turn, isMuted: Bool) {
+        process { $0.refuse(.error("ERR \(error.message)")) }
+    }
+
+    private mutating func process(_ command: (inout Conversation) -> Turn) -> (turn: Turn, isMuted: Bool) {
         let before = replies
         (isNumbering, decidesReplies) = (false, false)
-        let turn = understand(words)
+        let turn = command(&self)
         // A number is for the next command, whatever becomes of it, or for the transaction that it is said in or before.
         if transaction == nil, !isNumbering { stamp = nil }
         if decidesReplies { return (turn, false) }
@@ -179,13 +195,12 @@ public struct Conversation: Sendable {
             known = Lookup(words[0], found)
             latest = known
         }
-        var names = 1
         if !known.command.subcommands.isEmpty, words.count > 1 {
             guard let found = known.command.subcommands[Arguments.word(words[1])] else {
                 return refuse(
                     .error("ERR unknown subcommand '\(Self.text(words[1], 128))'. Try \(known.command.title) HELP."))
             }
-            (known, names) = (Lookup(words[1], found), 2)
+            known = Lookup(words[1], found)
         }
         lastCommand = known.command.name
         guard known.command.takes(words.count) else {
@@ -200,12 +215,11 @@ public struct Conversation: Sendable {
         transaction?.permissions.insert(known.permission)
         // Where a command has several values, none is written if one can't be.
         guard words.allSatisfy({ $0.count <= Limits.valueBytesMax }) else {
-            return refuse(Command.refusal(.tooLong))
+            return refuse(.error("ERR \(CommandDecoder.valueTooLarge)"))
         }
-        var arguments = Arguments(words, from: names)
         let request: Command.Request
         do throws(CommandError) {
-            request = try known.command.make(&arguments)
+            request = try known.command.parse(words, in: database)
         } catch {
             // As Redis does: what is wrong with a queued command is said when it would be carried out.
             return transaction == nil ? .say(.error(error.text)) : queue(.error(error.text))
@@ -213,6 +227,9 @@ public struct Conversation: Sendable {
         if case .turn(let turn) = request {
             guard transaction == nil || turn.isTakenInTransaction else {
                 switch turn {
+                case .followerReads(let isAllowed):
+                    allowsFollowerReads = isAllowed
+                    return queue(.ok)
                 case .clientID: return queue(.integer(id))
                 case .name: return queue(self.name.isEmpty ? .null : .bytes(self.name))
                 default: return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
@@ -308,9 +325,17 @@ public struct Conversation: Sendable {
             decidesReplies = replies != .skip
             (transaction, guards, name, version, replies, stamp) = (nil, [], [], 2, .on, nil)
             login.reset()
+            allowsFollowerReads = false
+            if database.isStandalone { database = RedisDatabase.standalone[0] }
             return .say(.text("RESET"))
         case .hello(let words): return hello(words)
         case .authenticate(let user, let given): return authenticate(user, given)
+        case .select(let selected):
+            database = selected
+            return .say(.ok)
+        case .followerReads(let isAllowed):
+            allowsFollowerReads = isAllowed
+            return .say(.ok)
         case .whoAmI: return .say(.string(login.userName))
         case .listUsers(let withRules): return .say(login.users(withRules: withRules))
         case .clientID: return .say(.integer(id))
@@ -420,7 +445,7 @@ public struct Conversation: Sendable {
             .string("server"), .string("redis"), .string("version"), .string(Self.redisVersion), .string("proto"),
             .integer(version), .string("id"), .integer(id), .string("mode"),
             .string(isProxied ? "standalone" : "cluster"), .string("role"),
-            .string("master"), .string("modules"), .array([]),
+            .string(isReplica() ? "replica" : "master"), .string("modules"), .array([]),
         ])
     }
 

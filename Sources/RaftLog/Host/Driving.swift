@@ -127,6 +127,7 @@ enum ReplicaInput: Sendable {
     case lostTouch(ReplicaID)
     case propose([UInt8], token: UInt64, isUrgent: Bool)
     case read(token: UInt64, isUrgent: Bool)
+    case followerRead(token: UInt64)
     case change(MembershipChange, @Sendable (Result<LogPosition, RaftCore.ChangeRefusal>) -> Void)
     case transfer(ReplicaID?)
     case entriesUnreadable(for: ReplicaID)

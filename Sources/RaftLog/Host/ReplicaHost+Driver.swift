@@ -43,7 +43,7 @@ extension ReplicaHost: HostedGroup {
 
     var nextTick: Milliseconds { tickIsDue.load(ordering: .relaxed) }
 
-    /// The group's time, extrapolated from this replica's last round as leader.
+    /// The group's time, extrapolated from this replica's last round as leader or its last follower read.
     package var time: GroupTime? { publishedTime.withLock { $0 }?.advanced(to: HostClock.monotonic()) }
 
     func tick() -> Bool { post(.tick) }
@@ -71,7 +71,7 @@ extension ReplicaHost: HostedGroup {
             return
         }
         // Before reads are answered, which judge expiry by it.
-        if let time = driving.driver.time(now: now) { publishedTime.withLock { $0 = time } }
+        if let time = driving.driver.readTime(now: now) { publishedTime.withLock { $0 = time } }
         repeat {
             let effects = driving.driver.effects(now: now)
             carryOut(effects, driving.driver.core)
@@ -114,6 +114,10 @@ extension ReplicaHost: HostedGroup {
             if !driver.read(token: token, isUrgent: isUrgent) {
                 let waiter = waiters.withLock { $0.take(token) }
                 waiter?.fail(driver.core.isLeader ? .busy : .notLeader(hint: driver.core.leader))
+            }
+        case .followerRead(let token):
+            if !driver.readOnAnyReplica(token: token) {
+                waiters.withLock { $0.take(token) }?.fail(driver.core.leader == nil ? .notLeader(hint: nil) : .busy)
             }
         case .change(let change, let done): done(driver.propose(change))
         case .transfer(let target?): _ = driver.transferLeadership(to: target)

@@ -278,6 +278,12 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         }
     }
 
+    /// Linearizable reads that a follower serves too; see `ReplicaDriver.readOnAnyReplica`.
+    package func submit(followerReads reads: [ClientRead]) {
+        guard let token = register(.reads(reads), isUrgent: false) else { return Waiter.reads(reads).fail(.busy) }
+        post(.followerRead(token: token))
+    }
+
     public func change(_ change: MembershipChange) async -> Result<LogPosition, RaftCore.ChangeRefusal> {
         await withCheckedContinuation { continuation in
             let isTaken = post(.change(change) { continuation.resume(returning: $0) })

@@ -38,6 +38,8 @@ public struct ServeOptions: Sendable {
     public var respPassword: [UInt8]?
     /// Answer Redis' clients for the keys of all groups.
     public var respProxy = false
+    /// Presents the cluster as one Redis server with 16 databases, each in one slot.
+    public var respStandalone: Bool = false
     /// Let Redis' clients delete all keys at once.
     public var respFlush = false
     /// Forward the gRPC key requests of clients that do not route by themselves.

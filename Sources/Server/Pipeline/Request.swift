@@ -38,6 +38,8 @@ final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var start: UInt64 = 0
     /// Serve it even if the caller has too many unread responses.
     @exclusivity(unchecked) var ignoresBackpressure: Bool = false
+    /// A read that this node may serve as a follower. `locate` clears it where that does not apply.
+    @exclusivity(unchecked) var isFollowerRead: Bool = false
     /// The original caller of a request that another node forwarded.
     @exclusivity(unchecked) var onBehalfOf: String?
     /// Restores the tokens in a list of sessions.

@@ -40,6 +40,7 @@ extension RequestPipeline: KvHandler {
         let forwards: Bool = request.forward || forwardsByDefault && request.config == 0
         let decoded: Request = Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
         decoded.onBehalfOf = request.onBehalfOf
+        decoded.isFollowerRead = request.followerRead
         return decoded
     }
 

@@ -38,6 +38,8 @@ extension RequestPipeline {
     }
 
     private func readAfterNextEntry(_ request: Request, in group: LocalGroup) {
+        // Only the leader can advance log time.
+        if request.isFollowerRead { return forward(request) }
         guard let host = group.node.host else { return reroute(request, after: group.node.unavailable()) }
         group.logClock.pass(host) { host.read { _ = self.read(request, $0, in: group, mayWait: false) } }
     }

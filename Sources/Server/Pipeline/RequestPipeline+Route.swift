@@ -14,8 +14,16 @@ extension RequestPipeline {
         case .listSessions(let page): request.shard = page.shard
         case .closeSession(let shard, _), .clear(let shard, _): request.shard = shard
         }
+        if request.isFollowerRead {
+            // Before cluster version 3, the leader may be unable to decode a ReadIndex request.
+            request.isFollowerRead = request.isRead && group?.node.isAtNewestVersion == true && group?.isLeader == false
+        }
         guard request.routing == .localFirst else { return }
-        if let group, group.isLeader, group.owner(of: request.shard).map({ $0 == group.gid }) != false { return }
+        if let group, request.isFollowerRead || group.isLeader,
+            group.owner(of: request.shard).map({ $0 == group.gid }) != false
+        {
+            return
+        }
         request.routing = .remote
     }
 
@@ -35,6 +43,8 @@ extension RequestPipeline {
             } else { fencing(of: request.shard, in: group) }
         if let refusal {
             reroute(request, after: refusal)
+        } else if request.isFollowerRead {
+            submission.followerReads.append(request)
         } else if request.isRead {
             submission.reads.append(request)
         } else {
@@ -53,17 +63,19 @@ extension RequestPipeline {
     /// Handles a local failure. Forwarding waits out elections, migrations and overload.
     func reroute(_ request: Request, after error: KvError) {
         guard request.routing == .localFirst, error.code.isTransient else { return reply(to: request, .failed(error)) }
-        request.routing = .remote
         forward(request)
     }
 
     /// A request for a frozen shard waits briefly, so that its redirect can name the new owner.
     func reroute(_ request: Request, after refusal: KeyRefusal, in group: LocalGroup) {
         guard case .frozen(let frozen) = refusal else { return reroute(request, after: group.error(refusal)) }
+        // Only the leader learns at once how the migration ends.
+        if request.isFollowerRead { return forward(request) }
         group.source.whenDecided(frozen) { self.reroute(request, after: group.error($0, of: frozen.shard)) }
     }
 
-    private func forward(_ request: Request) {
+    func forward(_ request: Request) {
+        request.routing = .remote
         forwarder.forward(
             request, owner: group?.owner(of: request.shard) ?? .none, encodesBatches: group?.supportsBatches ?? false
         ) { self.reply(to: request, $0) }

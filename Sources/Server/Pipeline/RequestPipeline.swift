@@ -18,6 +18,7 @@ final class RequestPipeline: Sendable {
         /// One for each entry.
         var writes: [Request] = []
         var reads: [Request] = []
+        var followerReads: [Request] = []
         /// The last caller that was found to need neither key checks nor a session mask.
         var unrestricted: Caller?
     }
@@ -54,6 +55,9 @@ final class RequestPipeline: Sendable {
     }
 
     func submit(_ submission: inout Submission) {
+        if !submission.followerReads.isEmpty, let group {
+            submit(followerReads: exchange(&submission.followerReads, with: []), to: group)
+        }
         guard let group, !submission.writes.isEmpty || !submission.reads.isEmpty else { return }
         let entries: [[UInt8]] = exchange(&submission.entries, with: [])
         let writes: [Request] = exchange(&submission.writes, with: [])
@@ -65,6 +69,21 @@ final class RequestPipeline: Sendable {
         let read: @Sendable (Int, ReadResult) -> Bool = { self.read(reads[$0], $1, in: group) }
         host.submit(entries, reads: reads.indices.map { ClientRead(at: $0, read) }) {
             self.applied(writes[$0], $1, in: group)
+        }
+    }
+
+    private func submit(followerReads reads: [Request], to group: LocalGroup) {
+        guard let host = group.node.host else {
+            for request in reads { reroute(request, after: group.node.unavailable()) }
+            return
+        }
+        let read: @Sendable (Int, ReadResult) -> Bool = { self.read(reads[$0], $1, in: group) }
+        host.submit(followerReads: reads.indices.map { ClientRead(at: $0, read) })
+    }
+
+    func perform(_ operation: Request.Operation, for caller: Caller, forwards: Bool) async -> KvResponse.Result {
+        await withCheckedContinuation { continuation in
+            perform(operation, for: caller, forwards: forwards) { continuation.resume(returning: $0) }
         }
     }
 

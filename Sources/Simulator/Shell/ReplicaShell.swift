@@ -16,6 +16,7 @@ package class ReplicaShell {
         case lostTouch(ReplicaID)
         case propose([UInt8], token: UInt64?, isUrgent: Bool = false)
         case read(token: UInt64, isUrgent: Bool = false)
+        case followerRead(token: UInt64)
         case change(MembershipChange)
         case transfer(ReplicaID)
         case handOver
@@ -127,6 +128,8 @@ package class ReplicaShell {
             verdicts.append(.proposal(token: token, result))
         case .read(let token, let isUrgent):
             verdicts.append(.read(token: token, isTaken: driver.read(token: token, isUrgent: isUrgent)))
+        case .followerRead(let token):
+            verdicts.append(.read(token: token, isTaken: driver.readOnAnyReplica(token: token)))
         case .change(let change): verdicts.append(.change(change, driver.propose(change)))
         case .handOver: _ = driver.handOver()
         case .transfer(let target): verdicts.append(.transfer(isTaken: driver.transferLeadership(to: target)))

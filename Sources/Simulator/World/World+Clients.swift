@@ -207,6 +207,8 @@ extension World {
     }
 
     private func begin(_ id: Int, _ kind: WorldClient.Operation.Kind, _ call: KvCall, _ client: WorldClient) {
+        var call: KvCall = call
+        call.allowsFollower = id % 3 == 0
         client.operations[id] = WorldClient.Operation(kind: kind, call: call)
     }
 
@@ -289,8 +291,11 @@ extension World {
             }
         }
         note(at: client.name, "#\(id) asks \(ask.address)")
+        var request: KvRequest = KvRequest(
+            id: 0, config: ask.config, cluster: options.plant == .clusterUnsaid ? 0 : ask.cluster, asked)
+        request.followerRead = ask.isFollowerRead
         try send(
-            KvRequest(id: 0, config: ask.config, cluster: options.plant == .clusterUnsaid ? 0 : ask.cluster, asked),
+            request,
             to: ask.address, ask.patience,
             for: WorldClient.Waiter(operation: id, attempt: operation.attempt), client)
     }

@@ -31,7 +31,8 @@ extension World {
                     options.plant == .followerReads
                     || (options.plant == .unconfirmedReads && shell.driver.core.isLeader)
                 if isHasty { return try answerRead(request, shell, node) }
-                wait(request, .read, on: node)
+                let isFinalized: Bool = (shell as? SimulatedReplica<GroupMachine>)?.machine.version ?? .v2 >= .v3
+                wait(request, asked.followerRead && isFinalized ? .followerRead : .read, on: node)
             case .write, .transact:
                 switch nodes[node].desks.admit(request, of: asked.payloadBytes, to: shard(of: request), now: now) {
                 case .taken: write(request, on: node)
@@ -82,7 +83,7 @@ extension World {
         .unavailable, "this node belongs to another cluster; check the endpoints")
 
     private enum Ask {
-        case read
+        case read, followerRead
         case propose([UInt8])
     }
 
@@ -97,6 +98,7 @@ extension World {
         nodes[node].waiters[token] = waiter
         switch ask {
         case .read: post(.read(token: token, isUrgent: isUrgent), to: node)
+        case .followerRead: post(.followerRead(token: token), to: node)
         case .propose(let payload): post(.propose(payload, token: token, isUrgent: isUrgent), to: node)
         }
     }
@@ -297,6 +299,7 @@ extension World {
         guard let shell = nodes[node].shell, let waiter = nodes[node].waiters.removeValue(forKey: token) else { return }
         switch waiter {
         case .request(let request):
+            if !shell.driver.core.isLeader { report.followerReads += 1 }
             do { try answerRead(request, shell, node) } catch let error as EngineError {
                 try noticeDamage(node, error)
                 refuse(request, KvError(.unavailable, error.description, retryAfterMilliseconds: 50))
@@ -349,7 +352,7 @@ extension World {
     private mutating func answerRead(
         _ transaction: KvTransaction, _ request: Request, _ reader: GroupReader, _ count: Int, _ node: Int
     ) throws {
-        let time: GroupTime? = nodes[node].shell?.driver.time(now: now)
+        let time: GroupTime? = nodes[node].shell?.driver.readTime(now: now)
         switch try reader.read(
             CommandBatch(Transaction(transaction)), shardCount: count, mayWait: !isEnding, clock: { time })
         {

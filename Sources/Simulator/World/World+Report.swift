@@ -42,6 +42,7 @@ extension World {
         public var answered = 0
         public var failed = 0
         public var unknown = 0
+        public var followerReads: Int = 0
         /// Requests that found too much waiting.
         public var busy = 0
         /// Writes that were executed.
@@ -83,6 +84,7 @@ extension World {
             answered += other.answered
             failed += other.failed
             unknown += other.unknown
+            followerReads += other.followerReads
             busy += other.busy
             executed += other.executed
             repeats += other.repeats
@@ -102,7 +104,7 @@ extension World {
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
-                + "writes executed, \(repeats) repeated, \(sessions) sessions, \(clientCrashes) clients crashed"
+                + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
         }

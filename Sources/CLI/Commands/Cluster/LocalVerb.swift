@@ -47,12 +47,18 @@ struct LocalVerb: AsyncParsableCommand {
         false
     @Flag(help: "With --resp: forward commands to the owning group, for clients without cluster support.")
     var respProxy = false
+    @Flag(help: "Like --resp, but act as one ordinary Redis server with 16 databases.")
+    var respStandalone: Bool = false
     @Flag(help: "With --resp: allow FLUSHALL and FLUSHDB.") var respFlush = false
     @Flag(help: "Use TLS and authentication on every port, with certificates in certs/ under --data-dir.") var secure:
         Bool = false
     @OptionGroup var actions: DashboardActions
 
-    func validate() throws {
+    mutating func validate() throws {
+        if respStandalone { resp = true }
+        if respProxy, respStandalone {
+            throw ValidationError("--resp-proxy and --resp-standalone map keys differently; give one.")
+        }
         if !resp, respProxy || respFlush { throw ValidationError("--resp-proxy and --resp-flush are for --resp.") }
         if dataDir.isEmpty { throw ValidationError("--data-dir names no directory.") }
         if !secure, CertificateWriter.exists(LocalSecurity.directory(in: dataDir).node) {
@@ -81,7 +87,7 @@ struct LocalVerb: AsyncParsableCommand {
     private func redisArguments(_ group: Int, _ node: Int) -> [String] {
         guard resp else { return [] }
         return ["--resp-port", "\(respPort(group, node))"] + (respProxy ? ["--resp-proxy"] : [])
-            + (respFlush ? ["--resp-flush"] : [])
+            + (respStandalone ? ["--resp-standalone"] : []) + (respFlush ? ["--resp-flush"] : [])
     }
 
     private func addresses(_ group: Int, _ count: Int) -> [String] {
@@ -165,7 +171,8 @@ struct LocalVerb: AsyncParsableCommand {
             }
             if resp {
                 lines.append(
-                    "redis: redis-cli \(respProxy ? "" : "-c ")-p \(respPort(1, 0))" + (security?.redisFlags ?? ""))
+                    "redis: redis-cli \(respProxy || respStandalone ? "" : "-c ")-p \(respPort(1, 0))"
+                        + (security?.redisFlags ?? ""))
             }
             if let dashboard { lines.append("dashboard: \(secure ? "https" : "http")://\(dashboard.endpoint)") }
             try StandardOutput.writeLine(lines.joined(separator: "\n"))

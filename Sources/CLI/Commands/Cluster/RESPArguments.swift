@@ -20,14 +20,21 @@ struct RESPArguments: ParsableArguments {
     var respPasswordFile: String?
     @Flag(help: "Forward Redis commands to the owning group, for clients without cluster support.")
     var respProxy = false
-    @Flag(help: "Allow FLUSHALL and FLUSHDB, which delete all keys that this node serves.") var respFlush = false
+    @Flag(help: "Act as one ordinary Redis server with 16 databases. Each database lives in one shard.")
+    var respStandalone: Bool = false
+    @Flag(help: "Allow FLUSHALL and FLUSHDB. With --resp-proxy they delete all keys of the cluster.") var respFlush =
+        false
 
     func validate() throws {
         if let respPort { try require("--resp-port", respPort, in: ArgumentLimits.port) }
         if let respAdvertise { try requireAddress(respAdvertise, "--resp-advertise") }
+        if respProxy, respStandalone {
+            throw ValidationError("--resp-proxy and --resp-standalone map keys differently; give one.")
+        }
         let alone = [
             ("--resp-advertise", respAdvertise != nil),
             ("--resp-password-file", respPasswordFile != nil), ("--resp-proxy", respProxy), ("--resp-flush", respFlush),
+            ("--resp-standalone", respStandalone),
         ].first { $0.1 }
         if respPort == nil, let alone { throw ValidationError("\(alone.0) is for --resp-port; give both.") }
     }
@@ -37,6 +44,7 @@ struct RESPArguments: ParsableArguments {
         options.respPort = respPort
         options.respAdvertised = respAdvertise.flatMap { Address(toCall: $0) }
         options.respProxy = respProxy
+        options.respStandalone = respStandalone
         options.respFlush = respFlush
         if let respPasswordFile { options.respPassword = try Self.password(in: respPasswordFile) }
     }

@@ -14,6 +14,7 @@ extension KvVerb {
                   flotilla kv scan --prefix user: --limit 10
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @Flag(help: "Read from any replica. The result is still linearizable.") var followerReads: Bool = false
         @Option(help: "First key.") var start = ByteArgument()
         @Option(help: "Exclusive upper bound; empty means no bound.") var end = ByteArgument()
         @Option(help: "Only keys with this prefix.") var prefix = ByteArgument()
@@ -34,7 +35,7 @@ extension KvVerb {
             if let limit { return try await print(range, limit) }
             // One more than is printed says whether there are more.
             let asked = limit ?? Self.limitUsual + 1
-            let client = cluster.makeClient()
+            let client = cluster.makeClient(followerReads: followerReads)
             var pairs = try await report { () throws(ClientError) in
                 try await client.scan(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly)
             }
@@ -48,7 +49,7 @@ extension KvVerb {
 
         /// As they come: there may be more than fit into memory.
         private func print(_ range: ScanRange, _ limit: Int) async throws {
-            let client = cluster.makeClient()
+            let client = cluster.makeClient(followerReads: followerReads)
             var failure: (any Error)?
             var isFirst: Bool = true
             try await report { () throws(ClientError) in

@@ -26,10 +26,11 @@ struct KvVerb: AsyncParsableCommand {
                   flotilla kv get city
                 """)
         @OptionGroup var cluster: ClusterOptions
+        @Flag(help: "Read from any replica. The result is still linearizable.") var followerReads: Bool = false
         @Argument var key: ByteArgument
 
         func run() async throws {
-            let client = cluster.makeClient()
+            let client = cluster.makeClient(followerReads: followerReads)
             let key = key.bytes
             if cluster.format == .json {
                 let found = try await report { () throws(ClientError) in try await client.record(key) }

@@ -27,11 +27,12 @@ struct ClusterOptions: ParsableArguments {
 
     private var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
 
-    func makeClient(streamsPerNode: Int = 1) -> FlotillaClient {
+    func makeClient(streamsPerNode: Int = 1, followerReads: Bool = false) -> FlotillaClient {
         var options = FlotillaClient.Options()
         options.deadline = deadline
         options.security = security
         options.streamsPerNode = streamsPerNode
+        options.followerReads = followerReads
         // Every run is a session of its own, of which a shard takes so many at a time: let them end soon.
         options.sessionLifetime = .seconds(min(max(60, timeout * 4), 86_400))
         return FlotillaClient(endpoints: addresses, options: options)

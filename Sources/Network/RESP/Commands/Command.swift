@@ -21,6 +21,8 @@ public struct Command: Sendable {
         var first = 0
         var last = 0
         var step = 0
+        /// Returns the key positions of a command in which they depend on other arguments.
+        var find: (@Sendable ([[UInt8]]) -> [Int])?
 
         static let none = Keys()
         static let one = Keys(first: 1, last: 1, step: 1)
@@ -28,11 +30,16 @@ public struct Command: Sendable {
         static let all = Keys(first: 1, last: -1, step: 1)
         static let pairs = Keys(first: 1, last: -1, step: 2)
 
-        func keys(of arguments: [[UInt8]]) -> [[UInt8]] {
+        var isEmpty: Bool { first == 0 && find == nil }
+
+        func positions(in arguments: [[UInt8]]) -> [Int] {
+            if let find { return find(arguments).filter(arguments.indices.contains) }
             guard first > 0 else { return [] }
             let end = last < 0 ? arguments.count + last : last
-            return stride(from: first, through: min(end, arguments.count - 1), by: step).map { arguments[$0] }
+            return Array(stride(from: first, through: min(end, arguments.count - 1), by: step))
         }
+
+        func keys(of arguments: [[UInt8]]) -> [[UInt8]] { positions(in: arguments).map { arguments[$0] } }
     }
 
     let name: String
@@ -66,6 +73,16 @@ public struct Command: Sendable {
         self.group = group
         self.summary = summary
         self.make = make
+    }
+
+    /// Parses a client's words, which must satisfy the arity. `make` sees stored keys.
+    func parse(_ words: [[UInt8]], in database: RedisDatabase) throws(CommandError) -> Request {
+        var stored: [[UInt8]] = words
+        if database.isStandalone {
+            for position in keys.positions(in: words) { stored[position] = database.storedKey(words[position]) }
+        }
+        var arguments: Arguments = Arguments(stored, from: name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1, in: database)
+        return try make(&arguments)
     }
 
     var scattering: Command {
@@ -121,10 +138,12 @@ struct CommandError: Error, Equatable {
 /// The words of a command, taken one after the other.
 struct Arguments {
     let all: [[UInt8]]
+    let database: RedisDatabase
     private var place: Int
 
     /// - Parameter place: of the first word that isn't a name.
-    init(_ all: [[UInt8]], from place: Int = 1) {
+    init(_ all: [[UInt8]], from place: Int = 1, in database: RedisDatabase = .keyspace) {
+        self.database = database
         self.all = all
         self.place = place
     }
@@ -177,7 +196,7 @@ struct Arguments {
 
 /// What only the node knows, or has to look through its shards for.
 public enum NodeQuestion: Sendable, Equatable {
-    case time
+    case time, role
     case info([String])
     /// How many others have what was acknowledged.
     case replicas
@@ -185,13 +204,12 @@ public enum NodeQuestion: Sendable, Equatable {
     case size
     case randomKey
     case keys(pattern: [UInt8])
-    case scan(cursor: UInt64, pattern: [UInt8]?, count: Int, isString: Bool)
+    case scan(cursor: UInt64, pattern: [UInt8]?, count: Int, type: String?)
     case keysInSlot(Int, limit: Int?)
     case cluster(ClusterQuestion)
     case clients(ClientChoice)
     case slowLog(SlowLogQuestion)
-    /// Deletes all keys of the shards that this node leads.
-    case flush
+    case flush(allDatabases: Bool)
     /// A token for `FLOTILLA.SESSION`.
     case newSession
 
@@ -199,7 +217,7 @@ public enum NodeQuestion: Sendable, Equatable {
     var goesThroughKeys: Bool {
         switch self {
         case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
-        case .time, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession: false
+        case .time, .role, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession: false
         }
     }
 }
@@ -235,6 +253,8 @@ enum ConnectionTurn: Sendable, Equatable {
     case authenticate(user: [UInt8]?, password: [UInt8])
     case quit, reset
     case whoAmI
+    case select(RedisDatabase)
+    case followerReads(Bool)
     case listUsers(withRules: Bool)
     case multi, exec, discard, unwatch
     case watch([[UInt8]])

@@ -33,14 +33,20 @@ extension Command {
         ]),
         connection("quit", -1, open, "Closes the connection.") { _ in .turn(.quit) },
         connection("reset", 1, open, "Resets the connection state.") { _ in .turn(.reset) },
-        connection("select", 2, flags, "There is one database, 0.") { words throws(CommandError) in
-            let number = try words.integer()
-            guard number == 0 else { throw CommandError("ERR SELECT is not allowed in cluster mode") }
-            return .say(.ok)
+        connection("select", 2, flags, "Selects a database. Only standalone mode has more than one.") {
+            words throws(CommandError) in
+            let number: Int = Int(try words.integer())
+            if number == words.database.number { return .say(.ok) }
+            guard words.database.isStandalone else { throw CommandError("ERR SELECT is not allowed in cluster mode") }
+            guard RedisDatabase.standalone.indices.contains(number) else {
+                throw CommandError("ERR DB index is out of range")
+            }
+            return .turn(.select(RedisDatabase.standalone[number]))
         },
-        connection("readonly", 1, flags, group: "cluster", "Has no effect: only leaders serve reads.") { _ in .say(.ok)
+        connection("readonly", 1, flags, group: "cluster", "Lets a follower serve linearizable reads.") { _ in
+            .turn(.followerReads(true))
         },
-        connection("readwrite", 1, flags, group: "cluster", "Has no effect: only leaders serve reads.") { _ in .say(.ok)
+        connection("readwrite", 1, flags, group: "cluster", "Ends READONLY mode.") { _ in .turn(.followerReads(false))
         },
         connection("asking", 1, flags, group: "cluster", "Does nothing: a shard has one owner at any time.") { _ in
             .say(.ok)

@@ -134,7 +134,12 @@ extension Command {
         while !words.isAtEnd {
             switch try words.word() {
             case "REPLACE": replaces = true
-            case "DB": guard try words.integer() == 0 else { throw CommandError("ERR DB index is out of range") }
+            case "DB":
+                guard try words.integer() == words.database.number else {
+                    throw CommandError(
+                        words.database.isStandalone
+                            ? "ERR COPY works only within the selected database" : "ERR DB index is out of range")
+                }
             default: throw .syntax
             }
         }
@@ -146,17 +151,17 @@ extension Command {
         guard let cursor = UInt64(String(decoding: try words.next(), as: UTF8.self)) else {
             throw CommandError("ERR invalid cursor")
         }
-        var (pattern, count, isString): ([UInt8]?, Int64, Bool) = (nil, 10, true)
+        var (pattern, count, type): ([UInt8]?, Int64, String?) = (nil, 10, nil)
         while !words.isAtEnd {
             switch try words.word() {
             case "MATCH": pattern = try words.pattern()
             case "COUNT":
                 count = try words.integer()
                 guard count > 0 else { throw .syntax }
-            case "TYPE": isString = try words.word() == "STRING"
+            case "TYPE": type = try words.word().lowercased()
             default: throw .syntax
             }
         }
-        return .ask(.scan(cursor: cursor, pattern: pattern, count: Int(min(count, 100_000)), isString: isString))
+        return .ask(.scan(cursor: cursor, pattern: pattern, count: Int(min(count, 100_000)), type: type))
     }
 }

@@ -4,7 +4,7 @@ extension Command {
     /// What the command requires of its caller. A command without a permission is refused.
     ///
     /// The request pipeline also checks each key and each scanned range.
-    var permission: Permission? { keys.first > 0 || name.hasSuffix("|help") ? .authenticated : Self.keyless[name] }
+    var permission: Permission? { !keys.isEmpty || name.hasSuffix("|help") ? .authenticated : Self.keyless[name] }
 
     /// Every command and subcommand that can be executed, by name.
     package static var permissions: [String: Permission?] {
@@ -21,7 +21,8 @@ extension Command {
                 "ping", "echo", "select", "readonly", "readwrite", "asking", "time", "wait", "lolwut", "multi", "exec",
                 "discard", "unwatch", "flotilla.session", "keys", "scan", "randomkey", "acl|whoami",
                 // Client libraries send these when they connect.
-                "info", "config|get", "client|id", "client|getname", "client|setname", "client|setinfo", "client|info",
+                "info", "role", "config|get", "client|id", "client|getname", "client|setname", "client|setinfo",
+                "client|info",
                 "client|reply", "client|no-evict", "client|no-touch", "cluster|slots", "cluster|shards",
                 "cluster|nodes",
                 "cluster|info", "cluster|myid", "cluster|keyslot", "cluster|countkeysinslot", "cluster|getkeysinslot",

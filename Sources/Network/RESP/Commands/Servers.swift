@@ -5,6 +5,7 @@ extension Command {
 
     static let servers = [
         server("time", 1, "The node's clock.") { _ in .ask(.time) },
+        server("role", 1, "Returns the node's replication role.") { _ in .ask(.role) },
         server("info", -1, "Returns server information.") { words in
             .ask(.info(words.rest().map { Arguments.word($0).lowercased() }))
         },
@@ -37,10 +38,10 @@ extension Command {
         server("command", -1, "Describes the supported commands.") { _ in .say(.array(sorted.map(\.description))) }
             .with(commands),
         Command(
-            "flushall", -1, ["write"], group: "server", "Deletes all keys of this node. Requires --resp-flush.",
+            "flushall", -1, ["write"], group: "server", "Deletes the keys of all databases. Requires --resp-flush.",
             make: flush),
         Command(
-            "flushdb", -1, ["write"], group: "server", "Deletes all keys of this node. Requires --resp-flush.",
+            "flushdb", -1, ["write"], group: "server", "Deletes the database's keys. Requires --resp-flush.",
             make: flush),
         server("flotilla.session", -2, "Numbers a write so that a retry is not executed twice.", make: session),
     ]
@@ -60,7 +61,7 @@ extension Command {
     private static func flush(_ words: inout Arguments) throws(CommandError) -> Request {
         let manner = words.isAtEnd ? "SYNC" : try words.word()
         guard ["ASYNC", "SYNC"].contains(manner), words.isAtEnd else { throw .syntax }
-        return .ask(.flush)
+        return .ask(.flush(allDatabases: Arguments.word(words.all[0]) == "FLUSHALL"))
     }
 
     private static func session(_ words: inout Arguments) throws(CommandError) -> Request {
@@ -156,7 +157,7 @@ extension Command {
                 throw CommandError("ERR Invalid command specified")
             }
             if words.count > 1, let below = meant.subcommands[Arguments.word(words[1])] { meant = below }
-            guard meant.keys.first > 0 else { throw CommandError("ERR The command has no key arguments") }
+            guard !meant.keys.isEmpty else { throw CommandError("ERR The command has no key arguments") }
             guard meant.takes(words.count) else {
                 throw CommandError("ERR Invalid number of arguments specified for command")
             }

@@ -132,8 +132,8 @@ extension Command {
         Command("incrbyfloat", 3, .one, write, "Adds to a number with decimals.") { words throws(CommandError) in
             let (key, amount) = (try words.next(), try words.next())
             guard !Self.isEndless(amount) else { throw notFinite }
-            guard DecimalNumber(amount) != nil else { throw notDecimal }
-            return .take([IncrementDecimal(key, by: amount)]) { answers, _ in
+            guard let number = DecimalNumber(amount) else { throw notDecimal }
+            return .take([IncrementDecimal(key, by: number.breakingTie?.text ?? amount)]) { answers, _ in
                 switch answers.first {
                 case .refused(.notANumber): .error(notDecimal.text)
                 case .refused(.overflow): .error(notFinite.text)

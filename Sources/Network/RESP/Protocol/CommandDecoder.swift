@@ -3,6 +3,8 @@ internal import Keyspace
 /// What a client sent can't be read; it hears why, and the connection ends.
 public struct ProtocolError: Error, Equatable, Sendable {
     public var message: String
+    /// The command exceeded a limit and was discarded whole, so the connection can continue.
+    public var isRecoverable: Bool = false
 }
 
 /// Reads commands as Redis' clients send them, arrays of bulk strings, and as people type them, in lines
@@ -23,6 +25,14 @@ public struct CommandDecoder: Sendable {
     private var missing = 0
     private var length: Int?
     private var argumentBytes = 0
+    /// The limit that the current command exceeds. Its remaining arguments are discarded as they arrive.
+    private var exceededLimit: String?
+
+    /// Anything larger is taken for a protocol error, as in Redis.
+    private static let discardedBytesMax: Int = 512 << 20
+    private static let discardedArgumentsMax: Int = 1 << 24
+    static let valueTooLarge: String =
+        "string exceeds maximum allowed size (proto-max-bulk-len) of \(Limits.valueBytesMax) bytes"
 
     public init() {}
 
@@ -74,11 +84,14 @@ public struct CommandDecoder: Sendable {
                     if words.isEmpty { continue }
                     return words
                 }
-                guard let count = Self.number(line.dropFirst()), count <= Self.argumentsMax else {
+                guard let count = Self.number(line.dropFirst()), count <= Self.discardedArgumentsMax else {
                     throw ProtocolError(message: "invalid multibulk length")
                 }
                 guard isKnown || count <= Self.strangersArgumentsMax else {
                     throw ProtocolError(message: "unauthenticated multibulk length")
+                }
+                if count > Self.argumentsMax {
+                    exceededLimit = "a command has at most \(Self.argumentsMax) arguments; split it"
                 }
                 missing = max(0, count)
                 if missing == 0 { continue }
@@ -89,6 +102,7 @@ public struct CommandDecoder: Sendable {
                 arguments = []
                 argumentBytes = 0
             }
+            if let message = exceededLimit.take() { throw ProtocolError(message: message, isRecoverable: true) }
             return arguments
         }
     }
@@ -167,16 +181,20 @@ public struct CommandDecoder: Sendable {
                 let found = line.first.map { Character(Unicode.Scalar($0)) } ?? " "
                 throw ProtocolError(message: "expected '$', got '\(found)'")
             }
-            // A little more than the largest value, which then is refused as such.
-            guard let announced = Self.number(line.dropFirst()), (0...Limits.valueBytesMax + 1_024).contains(announced),
-                argumentBytes + announced <= Limits.requestBytesMax
+            guard let announced = Self.number(line.dropFirst()), (0...Self.discardedBytesMax).contains(announced)
             else { throw ProtocolError(message: "invalid bulk length") }
             guard isKnown || announced <= Self.strangersBytesMax else {
                 throw ProtocolError(message: "unauthenticated bulk length")
             }
             length = announced
             count = announced
+            if announced > Limits.valueBytesMax {
+                exceededLimit = Self.valueTooLarge
+            } else if argumentBytes + announced > Limits.requestBytesMax {
+                exceededLimit = "a command has at most \(Limits.requestBytesMax) bytes; split it"
+            }
         }
+        if exceededLimit != nil { return discard(count) }
         guard bytes.count - start >= count + 2 else {
             bytes.reserveCapacity(start + count + 2)
             return false
@@ -187,6 +205,16 @@ public struct CommandDecoder: Sendable {
         length = nil
         missing -= 1
         return true
+    }
+
+    /// Drops the rest of an argument and its line end. Returns false if more of it is to come.
+    private mutating func discard(_ count: Int) -> Bool {
+        let available: Int = min(bytes.count - start, count + 2)
+        skip(to: start + available)
+        (arguments, argumentBytes) = ([], 0)
+        length = available < count + 2 ? count - available : nil
+        if length == nil { missing -= 1 }
+        return length == nil
     }
 
     private mutating func skip(to position: Int) {

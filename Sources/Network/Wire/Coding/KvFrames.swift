@@ -131,6 +131,7 @@ extension KvRequest {
         var stamp = SessionStamp(token: [], end: 0, sequence: 0, lowestUnanswered: 0)
         var found: (number: UInt64, fields: PlainFields)?
         var user: String?
+        var allowsFollower: Bool = false
         var reader = ProtobufReader(bytes)
         do throws(CodingError) {
             while let field = try reader.next() {
@@ -142,6 +143,7 @@ extension KvRequest {
                 case (5, .varint): stamp.lowestUnanswered = try reader.varint()
                 case (6, .varint): config = try reader.varint()
                 case (7, .fixed64): cluster = try reader.fixed64()
+                case (9, .varint): allowsFollower = try reader.varint() != 0
                 case (30, .bytes):
                     user = String(validating: try reader.blob(), as: UTF8.self)
                     guard user?.isEmpty == false else { return nil }
@@ -161,7 +163,7 @@ extension KvRequest {
         case 10:
             guard fields.second == nil, fields.third == nil else { return nil }
             self.init(id: id, config: config, cluster: cluster, .get(key: key))
-            onBehalfOf = user
+            (onBehalfOf, followerRead) = (user, allowsFollower)
             return
         case 11: write = .put(value: fields.second ?? [])
         case 12: write = .append(value: fields.second ?? [])
@@ -171,7 +173,7 @@ extension KvRequest {
         guard found.number == 14 || fields.third == nil, found.number != 13 || fields.second == nil else { return nil }
         let operation = Operation.write(key: key, write, stamp.token.isEmpty ? nil : stamp)
         self.init(id: id, config: config, cluster: cluster, operation)
-        onBehalfOf = user
+        (onBehalfOf, followerRead) = (user, allowsFollower)
     }
 
     fileprivate func write(to message: inout ByteWriter) {
@@ -188,6 +190,7 @@ extension KvRequest {
         message.field(6, config)
         message.field(7, fixed: cluster)
         message.field(8, forward)
+        message.field(9, followerRead)
         if let onBehalfOf { message.field(30, onBehalfOf) }
         switch operation {
         case .get(let key): message.field(10, expecting: key.count + 2) { $0.field(1, key) }

@@ -251,6 +251,9 @@ public nonisolated struct Flotilla_V1_Request: Sendable {
   /// Asks any node to forward the request to the right leader, instead of returning NOT_LEADER or WRONG_GROUP.
   public var forward: Bool = false
 
+  /// Lets a follower serve a read, which stays linearizable. A follower that cannot serve it returns NOT_LEADER.
+  public var followerRead: Bool = false
+
   /// Between nodes: the user whose rights apply to a forwarded request. Ignored without a node certificate.
   public var onBehalfOf: String = String()
 
@@ -1482,7 +1485,7 @@ nonisolated extension Flotilla_V1_SessionResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{2}\u{2}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{4}\u{c}on_behalf_of\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{4}\u{c}on_behalf_of\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1498,6 +1501,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
       case 6: try { try decoder.decodeSingularUInt64Field(value: &self.config) }()
       case 7: try { try decoder.decodeSingularFixed64Field(value: &self.cluster) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.forward) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.followerRead) }()
       case 10: try {
         var v: Flotilla_V1_Get?
         var hadOneofValue = false
@@ -1650,6 +1654,9 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
     if self.forward != false {
       try visitor.visitSingularBoolField(value: self.forward, fieldNumber: 8)
     }
+    if self.followerRead != false {
+      try visitor.visitSingularBoolField(value: self.followerRead, fieldNumber: 9)
+    }
     switch self.op {
     case .get?: try {
       guard case .get(let v)? = self.op else { preconditionFailure() }
@@ -1704,6 +1711,7 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.config != rhs.config {return false}
     if lhs.cluster != rhs.cluster {return false}
     if lhs.forward != rhs.forward {return false}
+    if lhs.followerRead != rhs.followerRead {return false}
     if lhs.onBehalfOf != rhs.onBehalfOf {return false}
     if lhs.op != rhs.op {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

@@ -44,6 +44,7 @@ extension KvRequest {
         }
         self.init(id: wire.id, config: wire.config, cluster: wire.cluster, operation)
         forward = wire.forward
+        followerRead = wire.followerRead
         onBehalfOf = wire.onBehalfOf.isEmpty ? nil : wire.onBehalfOf
     }
 
@@ -53,6 +54,7 @@ extension KvRequest {
         wire.config = config
         wire.cluster = cluster
         wire.forward = forward
+        wire.followerRead = followerRead
         wire.onBehalfOf = onBehalfOf ?? ""
         switch operation {
         case .get(let key): wire.get.key = Data(key)

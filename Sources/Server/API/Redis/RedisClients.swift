@@ -16,13 +16,14 @@ final class RedisClients: Sendable {
         var library: (name: [UInt8], version: [UInt8]) = ([], [])
         var command = ""
         var version = 2
+        var database: Int = 0
         var user: String = RedisLogin.defaultUser
         let close: @Sendable () -> Void
 
         mutating func note(_ conversation: Conversation, at now: UInt64) {
             (heardAt, command, version) = (now, conversation.lastCommand, conversation.version)
             (name, library) = (conversation.name, conversation.library)
-            user = conversation.login.userName
+            (user, database) = (conversation.login.userName, conversation.database.number)
         }
     }
 
@@ -77,8 +78,8 @@ final class RedisClients: Sendable {
         }
         return clients.sorted { $0.key < $1.key }.map { id, client in
             "id=\(id) addr=\(client.address) laddr=\(client.localAddress) name=\(word(client.name)) "
-                + "age=\((now - min(now, client.since)) / 1_000) idle=\((now - min(now, client.heardAt)) / 1_000) db=0 "
-                + "cmd=\(client.command) user=\(client.user) resp=\(client.version) "
+                + "age=\((now - min(now, client.since)) / 1_000) idle=\((now - min(now, client.heardAt)) / 1_000) "
+                + "db=\(client.database) cmd=\(client.command) user=\(client.user) resp=\(client.version) "
                 + "lib-name=\(word(client.library.name)) lib-ver=\(word(client.library.version))\n"
         }.joined()
     }

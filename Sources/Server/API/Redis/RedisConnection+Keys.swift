@@ -50,6 +50,7 @@ extension RedisConnection {
             let request: Request = Request(
                 .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: arrivals)
             request.ignoresBackpressure = isWatch
+            request.isFollowerRead = allowsFollowerReads
             return pipeline.process(request, in: &submission)
         }
         pipeline.submit(&submission)

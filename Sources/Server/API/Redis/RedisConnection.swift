@@ -65,6 +65,8 @@ final class RedisConnection: ChannelInboundHandler {
     /// The running command must finish before the next one is decoded.
     private(set) var isExclusive: Bool = false
     var queue: CommandQueue
+    /// The `READONLY` state of the queued commands.
+    private(set) var allowsFollowerReads: Bool = false
     /// It comes after those that are on their way.
     private var next: (turn: Conversation.Turn, isMuted: Bool)?
     /// What `next` was understood from.
@@ -107,7 +109,9 @@ final class RedisConnection: ChannelInboundHandler {
         holder = Self.holders | UInt64(id)
         load = AnswerLoad(desk.memory, holder)
         queue = CommandQueue(isProxy: desk.isProxy)
-        conversation = Conversation(id: id, password: desk.password, isProxied: desk.isProxy)
+        conversation = Conversation(
+            id: id, password: desk.password, isProxied: desk.isProxy, isStandalone: desk.isStandalone)
+        conversation.isReplica = { desk.isReplica }
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -272,6 +276,7 @@ final class RedisConnection: ChannelInboundHandler {
             defer { if let event = conversation.auditEvent.take() { audit(event) } }
             return conversation.hear(words)
         } catch {
+            if error.isRecoverable { return conversation.reject(error) }
             add(.error("ERR Protocol error: \(error.message)"))
             isEnding = true
             return nil
@@ -306,9 +311,12 @@ final class RedisConnection: ChannelInboundHandler {
     ) -> Bool {
         switch turn {
         case .say(let answer):
-            if conversation.login.principal != caller.principal {
-                // Earlier commands run as the previous user.
+            if conversation.login.principal != caller.principal
+                || conversation.allowsFollowerReads != allowsFollowerReads
+            {
+                // Earlier commands run as the previous user, and in the previous mode.
                 guard running == 0 else { return false }
+                allowsFollowerReads = conversation.allowsFollowerReads
                 caller.principal = conversation.login.principal
             }
             add(answer, isMuted: isMuted)
@@ -350,8 +358,8 @@ final class RedisConnection: ChannelInboundHandler {
             if let answer = desk.answerAtOnce(question, to: id) {
                 add(answer, isMuted: isMuted)
             } else {
-                findOut(begin(Owed(isMuted: isMuted))) { [desk, id, caller] in
-                    await desk.answer(question, to: id, caller, counts: $0)
+                findOut(begin(Owed(isMuted: isMuted))) { [desk, id, caller, database = conversation.database] in
+                    await desk.answer(question, to: id, caller, in: database, counts: $0)
                 }
             }
         }

@@ -12,7 +12,7 @@ internal import Synchronization
 
 /// What the connections of Redis' clients share, and what is answered to questions about more than a few keys.
 final class RedisDesk: Sendable {
-    private static let pageKeys = 1_000
+    static let pageKeys = 1_000
     /// Of the keys that one answer lists.
     private static let listBytesMax = 32 << 20
 
@@ -27,8 +27,9 @@ final class RedisDesk: Sendable {
     let access: AccessControl
     /// Commands for other nodes are forwarded instead of redirected.
     let isProxy: Bool
+    let isStandalone: Bool
     private let port = Mutex(0)
-    private let cursors = Mutex(ScanCursors())
+    private let cursors = Mutex(ScanCursors(seed: .random(in: .min ... .max)))
     /// How the node is, with its shards.
     private let status: @Sendable () async throws -> NodeStatus
 
@@ -41,7 +42,8 @@ final class RedisDesk: Sendable {
         self.password = password
         passwordHash = group.node.options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
         access = pipeline.access
-        isProxy = group.node.options.respProxy
+        isStandalone = group.node.options.respStandalone
+        isProxy = group.node.options.respProxy || isStandalone
         self.memory = memory
         self.meters = meters
         memory.showsOut { [clients = meters.clients] in RedisConnection.showOut($0, of: clients) }
@@ -137,10 +139,11 @@ final class RedisDesk: Sendable {
     /// - Parameter counts: takes note of so many bytes that the answer will have; false: there is no room for them.
     /// - Returns: the answer, and whether the connection ends behind it: nobody knows what was done.
     func answer(
-        _ question: NodeQuestion, to client: Int64, _ caller: Caller, counts: @escaping (Int) -> Bool
+        _ question: NodeQuestion, to client: Int64, _ caller: Caller, in database: RedisDatabase = .keyspace,
+        counts: @escaping (Int) -> Bool
     ) async -> (answer: RESPValue, isLast: Bool) {
         do {
-            return (try await find(question, client, caller, counts), false)
+            return (try await find(question, client, caller, database, counts), false)
         } catch let error as KvError {
             // It is about no slot that another node could have.
             guard error.code != .notLeader else {
@@ -153,39 +156,45 @@ final class RedisDesk: Sendable {
     }
 
     private func find(
-        _ question: NodeQuestion, _ client: Int64, _ caller: Caller, _ counts: (Int) -> Bool
+        _ question: NodeQuestion, _ client: Int64, _ caller: Caller, _ database: RedisDatabase, _ counts: (Int) -> Bool
     ) async throws -> RESPValue {
         switch question {
         case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
-        case .info(let sections): return .lines(try await info(for: caller).text(sections))
+        case .role: return await replication(listsFollowers: true).role
+        case .info(let sections): return .lines(try await info(sections, for: caller).text(sections))
         case .configuration(let patterns): return configuration(patterns)
         case .size:
-            // The scans are only barriers, so the caller needs no right to read.
-            try await waitForWrites(Caller(.node, origin: caller.origin))
-            return .integer(Int64(clamping: try await keys()))
-        case .randomKey: return try await randomKey(caller)
-        case .keys(let pattern): return try await list(Glob(pattern), caller, counts: counts) { _ in true }
-        case .scan(let cursor, let pattern, let count, let isString):
-            return try await scan(caller, cursor, pattern.map(Glob.init), count, isString, counts)
+            // A count reveals no keys, so the caller needs no right to read.
+            return .integer(Int64(clamping: try await count(in: database, Caller(.node, origin: caller.origin))))
+        case .randomKey: return try await randomKey(caller, in: database)
+        case .keys(let pattern):
+            return try await list(Glob(pattern), caller, in: database, counts: counts) { _ in true }
+        case .scan(let cursor, let pattern, let count, let type):
+            return try await scan(caller, database, cursor, pattern.map(Glob.init), count, type, counts)
+        case .keysInSlot where isStandalone, .cluster where isStandalone:
+            return .error("ERR This instance has cluster support disabled")
         case .keysInSlot(let slot, let limit):
-            let found = try await list(nil, caller, limit: limit, only: slot, counts: counts) { Slot.of($0) == slot }
+            let found = try await list(nil, caller, in: database, limit: limit, only: slot, counts: counts) {
+                Slot.of($0) == slot
+            }
             guard limit == nil, case .array(let keys) = found else { return found }
             return .integer(keys.count)
         case .cluster(let question): return try await cluster(question)
         case .clients(let choice): return .lines(meters.clients.text(choice, for: client))
-        case .flush: return try await flush(caller)
+        case .flush(let all):
+            return try await flush(all && isStandalone ? RedisDatabase.standalone : [database], caller)
         }
     }
 
-    /// Deletes all keys of the shards that this node leads, some thousands with each entry of the log.
-    private func flush(_ caller: Caller) async throws -> RESPValue {
+    /// In cluster mode, deletes the keys of the shards that this node leads, some thousands with each entry of the log.
+    private func flush(_ databases: [RedisDatabase], _ caller: Caller) async throws -> RESPValue {
         guard group.node.options.respFlush else {
             return .error(
                 "NOPERM flushing is disabled; start the node with --resp-flush to allow it")
         }
         guard !isProxy else {
-            return .error(
-                "ERR flushing is not supported with --resp-proxy, because it would delete only this node's keys")
+            for database in databases { try await deleteKeys(in: database, caller) }
+            return .ok
         }
         // One that is frozen for a move is refused, and who asks hears that not all is done.
         for shard in try await shards(where: { $0 != .gone }) {
@@ -210,25 +219,6 @@ final class RedisDesk: Sendable {
         return await directory.picture(of: map, own: group.node.status).answer(to: question)
     }
 
-    /// Until what clients have been told of is written where keys are counted: a leader answers before that.
-    private func waitForWrites(_ caller: Caller) async throws {
-        let own = group.node.host?.status.role == .leader ? group.node.options.gid : .none
-        if own != .none { _ = try await group.node.read(isUrgent: false) { _ in true } }
-        guard isProxy, let map = group.map else { return }
-        var shards: [GroupID: ShardID] = [:]
-        for shard in map.shardIDs where map[shard].gid != .none && map[shard].gid != own {
-            shards[map[shard].gid] = shard
-        }
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for shard in shards.values {
-                group.addTask {
-                    _ = try await self.page(.scan(KvScan(shard: shard, limit: 1, keysOnly: true)), caller)
-                }
-            }
-            try await group.waitForAll()
-        }
-    }
-
     /// Others who have what was acknowledged, for certain.
     private var replicas: Int { (group.node.host?.status.membership.quorum ?? 1) - 1 }
 
@@ -239,7 +229,7 @@ final class RedisDesk: Sendable {
         return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
     }
 
-    private func info(for caller: Caller) async throws -> NodeInfo {
+    private func info(_ sections: [String], for caller: Caller) async throws -> NodeInfo {
         var info = NodeInfo()
         let now = HostClock.wall()
         info.version = ServerVersion.current
@@ -248,9 +238,14 @@ final class RedisDesk: Sendable {
         info.clients = meters.clients.count
         info.memoryBytes = ProcessUsage.now.residentBytes
         info.commands = meters.commands.value
-        info.replicas = max(0, (group.node.host?.status.membership.members.count ?? 1) - 1)
+        if NodeInfo.includes("replication", in: sections) {
+            info.replication = await replication(listsFollowers: false)
+        }
         // Clients begin with this question, also while a group has no leader.
-        if try access.authorizer.rights(of: caller.principal).has(.monitor) { info.keys = (try? await keys()) ?? 0 }
+        if NodeInfo.includes("keyspace", in: sections), try access.authorizer.rights(of: caller.principal).has(.monitor)
+        {
+            info.keys = isStandalone ? await databaseSizes() : [(try? await keys()) ?? 0]
+        }
         info.isProxied = isProxy
         return info
     }
@@ -258,7 +253,7 @@ final class RedisDesk: Sendable {
     private func configuration(_ patterns: [String]) -> RESPValue {
         let known = [
             "appendfsync": "always", "appendonly": "yes", "cluster-enabled": isProxy ? "no" : "yes",
-            "databases": "1", "maxmemory": "0",
+            "databases": "\(isStandalone ? RedisDatabase.standalone.count : 1)", "maxmemory": "0",
             "maxmemory-policy": "noeviction", "proto-max-bulk-len": "\(Limits.valueBytesMax)", "save": "",
             "timeout": "0",
         ]
@@ -272,8 +267,13 @@ final class RedisDesk: Sendable {
     // MARK: - Keys of this node
 
     /// The shards that this node serves as its group's leader, or may serve again; if it answers for all others, all of them.
-    private func served() async throws -> [ShardID] {
-        if isProxy, let map = group.map { return map.shardIDs }
+    func served(_ database: RedisDatabase) async throws -> [ShardID] {
+        if isProxy {
+            guard let map = group.map, map.shardCount > 0 else {
+                throw KvError(.unavailable, "this node has not received the shard map yet")
+            }
+            return database.isStandalone ? [Slot.shard(of: database.prefix, shardCount: map.shardCount)] : map.shardIDs
+        }
         // Whoever asks for a page of a frozen one hears what becomes of it.
         return try await shards { $0 != .gone }
     }
@@ -284,13 +284,12 @@ final class RedisDesk: Sendable {
         return records.filter { isMeant($0.value.state) }.keys.sorted()
     }
 
-    private func page(_ operation: Request.Operation, _ caller: Caller) async throws(KvError) -> (
-        keys: [[UInt8]], more: Bool
-    ) {
-        let result: KvResponse.Result = await withCheckedContinuation { continuation in
-            pipeline.perform(operation, for: caller, forwards: isProxy) { continuation.resume(returning: $0) }
-        }
-        switch result {
+    private func page(_ operation: Request.Operation, _ caller: Caller, forwards: Bool = false) async throws(KvError)
+        -> (
+            keys: [[UInt8]], more: Bool
+        )
+    {
+        switch await pipeline.perform(operation, for: caller, forwards: isProxy || forwards) {
         case .page(let pairs, let more): return (pairs.map { $0.key }, more)
         case .failed(let error): throw error
         default: throw .unexpectedResult
@@ -298,18 +297,21 @@ final class RedisDesk: Sendable {
     }
 
     /// Keys alone; `nil`: the shard has moved away meanwhile, and its keys are listed where it is.
-    private func page(
-        _ shard: ShardID, _ caller: Caller, after key: [UInt8], limit: Int, prefix: [UInt8] = []
+    func page(
+        _ shard: ShardID, _ caller: Caller, after key: [UInt8], limit: Int, prefix: [UInt8] = [], forwards: Bool = false
     ) async throws -> (keys: [[UInt8]], more: Bool)? {
-        try await page(shard, caller, from: key.isEmpty ? prefix : key + [0], limit: limit, prefix: prefix)
+        // A cursor may come from a scan of another prefix.
+        try await page(
+            shard, caller, from: key.isEmpty || key.lexicographicallyPrecedes(prefix) ? prefix : key + [0],
+            limit: limit, prefix: prefix, forwards: forwards)
     }
 
     private func page(
-        _ shard: ShardID, _ caller: Caller, from start: [UInt8], limit: Int, prefix: [UInt8]
+        _ shard: ShardID, _ caller: Caller, from start: [UInt8], limit: Int, prefix: [UInt8], forwards: Bool = false
     ) async throws -> (keys: [[UInt8]], more: Bool)? {
         let end = prefix.isEmpty ? [] : successor(ofPrefix: prefix) ?? []
         let scan = KvScan(shard: shard, start: start, end: end, limit: limit, keysOnly: true)
-        do throws(KvError) { return try await page(.scan(scan), caller) } catch {
+        do throws(KvError) { return try await page(.scan(scan), caller, forwards: forwards) } catch {
             if error.code == .wrongGroup { return nil }
             throw error
         }
@@ -318,18 +320,19 @@ final class RedisDesk: Sendable {
     private static let noRoom = RESPValue.error("OOM the client memory budget is exhausted; retry later")
 
     private func list(
-        _ pattern: Glob?, _ caller: Caller, limit: Int? = nil, only slot: Int? = nil, counts: (Int) -> Bool,
+        _ pattern: Glob?, _ caller: Caller, in database: RedisDatabase, limit: Int? = nil, only slot: Int? = nil,
+        counts: (Int) -> Bool,
         where isMeant: (([UInt8]) -> Bool)
     ) async throws -> RESPValue {
         var (found, bytes): ([RESPValue], Int) = ([], 0)
-        for shard in try await served() {
+        for shard in try await served(database) {
             if let slot, let count = group.map?.shardCount, slot * count / Limits.slotCount != shard.index { continue }
             var last: [UInt8] = []
             while let page = try await page(
-                shard, caller, after: last, limit: Self.pageKeys, prefix: pattern?.prefix ?? [])
+                shard, caller, after: last, limit: Self.pageKeys, prefix: database.storedKey(pattern?.prefix ?? []))
             {
                 let before = bytes
-                for key in page.keys where pattern?.matches(key) ?? true && isMeant(key) {
+                for key in page.keys.map(database.clientKey) where pattern?.matches(key) ?? true && isMeant(key) {
                     if let limit, found.count >= limit { return .array(found) }
                     bytes += key.count + 48
                     guard bytes <= Self.listBytesMax else {
@@ -347,29 +350,33 @@ final class RedisDesk: Sendable {
     }
 
     private func scan(
-        _ caller: Caller, _ cursor: UInt64, _ pattern: Glob?, _ count: Int, _ isString: Bool, _ counts: (Int) -> Bool
+        _ caller: Caller, _ database: RedisDatabase, _ cursor: UInt64, _ pattern: Glob?, _ count: Int, _ type: String?,
+        _ counts: (Int) -> Bool
     ) async throws -> RESPValue {
         var position = ScanCursors.Position(shard: 0, after: [])
         if cursor != 0 {
-            guard let kept = cursors.withLock({ $0[cursor] }) else {
-                return .error("ERR the cursor is unknown to this node, or too old; begin again with 0")
+            guard let kept = cursors.withLock({ $0.resume(cursor) }) else {
+                return .error("ERR the cursor is unknown to this node; begin again with 0")
             }
             position = kept
         }
         var (found, left): ([RESPValue], Int) = ([], count)
-        for shard in try await served() where shard >= position.shard {
+        for shard in try await served(database) where shard >= position.shard {
             if shard > position.shard { position = ScanCursors.Position(shard: shard, after: []) }
             while left > 0 {
                 guard
                     let page = try await page(
                         shard, caller, after: position.after, limit: min(left, Self.pageKeys),
-                        prefix: pattern?.prefix ?? [])
+                        prefix: database.storedKey(pattern?.prefix ?? []))
                 else {
                     break
                 }
-                let keys = page.keys.filter { isString && pattern?.matches($0) ?? true }
+                var keys: [[UInt8]] = page.keys.filter { pattern?.matches(database.clientKey($0)) ?? true }
+                if let type {
+                    keys = zip(keys, try await run("TYPE", on: keys, caller)).filter { $1 == .text(type) }.map { $0.0 }
+                }
                 guard counts(keys.reduce(0) { $0 + $1.count + 48 }) else { return Self.noRoom }
-                found += keys.map { .bytes($0) }
+                found += keys.map { .bytes(database.clientKey($0)) }
                 left -= page.keys.count
                 position.after = page.keys.last ?? position.after
                 if !page.more { break }
@@ -388,19 +395,19 @@ final class RedisDesk: Sendable {
         return .array([.string("0"), .array(found)])
     }
 
-    private func randomKey(_ caller: Caller) async throws -> RESPValue {
+    private func randomKey(_ caller: Caller, in database: RedisDatabase) async throws -> RESPValue {
         // Any key will do: one of a shard that waits isn't waited for.
-        let shards = !isProxy ? try await shards { $0 == .serving } : try await served()
+        let shards = !isProxy ? try await shards { $0 == .serving } : try await served(database)
         for shard in shards.shuffled() {
-            if let key = try await randomKey(in: shard, caller) { return .bytes(key) }
+            if let key = try await randomKey(in: shard, of: database, caller) { return .bytes(database.clientKey(key)) }
         }
         return .null
     }
 
     /// Goes down where keys part, drawing one of the bytes that they go on with, until few are left: any key may come, though not
     /// equally often.
-    private func randomKey(in shard: ShardID, _ caller: Caller) async throws -> [UInt8]? {
-        var prefix: [UInt8] = []
+    private func randomKey(in shard: ShardID, of database: RedisDatabase, _ caller: Caller) async throws -> [UInt8]? {
+        var prefix: [UInt8] = database.prefix
         while let page = try await page(shard, caller, after: [], limit: Self.pageKeys, prefix: prefix) {
             guard page.more else { return page.keys.randomElement() }
             // One that all others begin with is one of many.
