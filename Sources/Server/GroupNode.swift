@@ -43,6 +43,7 @@ public final class GroupNode: Sendable {
             node.clusterID
         }
         forwarder = pipeline.forwarder
+        let (broker, waits): (PubSubBroker, WaitCoordinator) = (PubSubBroker(group), WaitCoordinator(group))
         let meters = options.respPort.map { _ in RedisMeters() }
         let status = StatusService(node: node) { status, isExact, shards in
             try group.complete(&status, isExact: isExact, exactShards: shards)
@@ -56,14 +57,14 @@ public final class GroupNode: Sendable {
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
                 KvService(handler: pipeline),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
-                AuthService(node: node, editor: nil),
+                AuthService(node: node, editor: nil), RelayService(group: group, broker: broker, waits: waits),
             ], connectionsMax: descriptors.grpc, memory: memory,
             isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
             if let meters {
                 redis = try await group.serveRedis(
-                    through: pipeline, connectionsMax: descriptors.redis, memory: memory, meters: meters
+                    through: pipeline, broker, waits, connectionsMax: descriptors.redis, memory: memory, meters: meters
                 ) {
                     try await status.status()
                 }
@@ -77,6 +78,8 @@ public final class GroupNode: Sendable {
         node.log.info(
             "node \(options.id) of group \(options.gid) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
+            Task { await broker.run() },
+            Task { await waits.run() },
             Task { await PolicySync(node: node).run(controllers) },
             Task {
                 do {

@@ -38,6 +38,7 @@ import redis_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
 import redis_mode_checks  # noqa: F401
 import redis_pipeline_checks  # noqa: F401
+import redis_pubsub_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401

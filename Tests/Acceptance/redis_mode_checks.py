@@ -39,7 +39,7 @@ def redis_standalone_databases(engine):
             equal((client.dbsize(), client.info()["db0"]["keys"], other.randomkey()), (1203, 1203, b"a"))
             equal(len(set(client.scan_iter("k1*", 100, "string"))), 311)
             equal(list(client.scan_iter("k11*", 100, "list")), [])
-            equal(other.scan(client.scan(0)[0]), (0, [b"a"]))
+            equal(redis.Redis(port=port, db=4).scan(client.scan(0)[0]), (0, [b"a"]))
             client.flushdb()
             equal((client.dbsize(), client.randomkey(), other.get("a")), (0, None, b"other"))
         with Line(ports[1]) as line:

@@ -86,6 +86,8 @@ public struct Conversation: Sendable {
         var commands: [Queued] = []
         var questions: [Int: NodeQuestion] = [:]
         var bytes = 0
+        /// They are among `questions`, but have short replies.
+        var publications: Int = 0
         /// A command was refused as it came: nothing will be carried out.
         var isBroken = false
         /// Checked again at `EXEC`.
@@ -107,6 +109,7 @@ public struct Conversation: Sendable {
 
     public let id: Int64
     package var login: RedisLogin
+    package var subscriptions: Subscriptions = Subscriptions()
     /// Set by a command that belongs in the audit log. The connection clears it.
     package var auditEvent: AuditEvent?
     /// The options of a `HELLO` whose password is being verified.
@@ -147,7 +150,9 @@ public struct Conversation: Sendable {
     public var isKnown: Bool { login.rights != nil }
 
     /// A `GET` would be read and answered, and change nothing here but `lastCommand`.
-    public var takesGetsPlainly: Bool { isKnown && transaction == nil && replies == .on && stamp == nil }
+    public var takesGetsPlainly: Bool {
+        isKnown && transaction == nil && replies == .on && stamp == nil && subscriptions.isEmpty
+    }
 
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
     public mutating func decodeGet(_ key: [UInt8]) -> Turn {
@@ -157,7 +162,7 @@ public struct Conversation: Sendable {
 
     /// Of what it keeps until a transaction is carried out.
     public var heldBytes: Int {
-        (transaction?.bytes ?? 0) + Transaction([], guards: guards).payloadBytes
+        (transaction?.bytes ?? 0) + subscriptions.heldBytes + Transaction([], guards: guards).payloadBytes
     }
 
     /// - Parameter words: the command's name and arguments; at least the name.
@@ -211,6 +216,7 @@ public struct Conversation: Sendable {
             if isKnown { auditEvent = .denied }
             return known.command.name == "exec" ? abort(because: sentence) : refuse(.error(sentence))
         }
+        if version == 2, !subscriptions.isEmpty, let reply = subscriberReply(to: words) { return .say(reply) }
         if known.permission == .admin { auditEvent = .adminCommand }
         transaction?.permissions.insert(known.permission)
         // Where a command has several values, none is written if one can't be.
@@ -244,6 +250,10 @@ public struct Conversation: Sendable {
                 guard !question.goesThroughKeys else {
                     return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
                 }
+                if case .publish(let publication) = question {
+                    if let denial = publication.refusal(by: login.rights) { return refuse(denial) }
+                    transaction?.publications += 1
+                }
                 return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
             case .take(let steps, let isAllOrNothing, let reading):
                 guard Transaction(steps).isInOneSlot else { return refuse(Self.crossSlot) }
@@ -267,6 +277,17 @@ public struct Conversation: Sendable {
             }
             return take(transaction, answer)
         }
+    }
+
+    /// In RESP2, a subscriber could not tell ordinary replies from messages.
+    private func subscriberReply(to words: [[UInt8]]) -> RESPValue? {
+        if lastCommand == "ping", words.count <= 2 {
+            return .array([.string("pong"), .bytes(words.dropFirst().first ?? [])])
+        }
+        if Subscriptions.allowedCommands.contains(lastCommand) { return nil }
+        return .error(
+            "ERR Can't execute '\(lastCommand)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
+                + "allowed in this context")
     }
 
     /// The pipeline checks keys too. This earlier check keeps a command with several slots from taking partial effect.
@@ -325,6 +346,7 @@ public struct Conversation: Sendable {
             decidesReplies = replies != .skip
             (transaction, guards, name, version, replies, stamp) = (nil, [], [], 2, .on, nil)
             login.reset()
+            subscriptions.removeAll()
             allowsFollowerReads = false
             if database.isStandalone { database = RedisDatabase.standalone[0] }
             return .say(.text("RESET"))
@@ -336,6 +358,8 @@ public struct Conversation: Sendable {
         case .followerReads(let isAllowed):
             allowsFollowerReads = isAllowed
             return .say(.ok)
+        case .subscribe(let kind, let names): return .say(subscriptions.subscribe(kind, names, rights: login.rights))
+        case .unsubscribe(let kind, let names): return .say(subscriptions.unsubscribe(kind, names))
         case .whoAmI: return .say(.string(login.userName))
         case .listUsers(let withRules): return .say(login.users(withRules: withRules))
         case .clientID: return .say(.integer(id))
@@ -481,7 +505,7 @@ public struct Conversation: Sendable {
         open.commands.append(Queued(steps: steps.count, reading: reading))
         defer { transaction = open }
         guard open.commands.count <= Self.queueMax, open.bytes <= Self.queueBytesMax,
-            open.questions.count <= Self.questionsMax
+            open.questions.count - open.publications <= Self.questionsMax
         else {
             open = QueuedTransaction(isBroken: true)
             return .say(

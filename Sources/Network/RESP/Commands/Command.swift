@@ -117,7 +117,7 @@ public struct Command: Sendable {
 
     static let all: [String: Command] = {
         var found: [String: Command] = [:]
-        for command in strings + numbers + lifetimes + keysAlone + connections + servers {
+        for command in strings + numbers + lifetimes + keysAlone + connections + servers + pubSub {
             found[command.name] = command
         }
         return found
@@ -212,18 +212,22 @@ public enum NodeQuestion: Sendable, Equatable {
     case flush(allDatabases: Bool)
     /// A token for `FLOTILLA.SESSION`.
     case newSession
+    case publish(Publication)
+    case subscribers(SubscriberQuery)
 
     /// A transaction couldn't show it what its steps so far have done.
     var goesThroughKeys: Bool {
         switch self {
         case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
-        case .time, .role, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession: false
+        case .time, .role, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession, .publish,
+            .subscribers:
+            false
         }
     }
 }
 
 /// Whom `CLIENT LIST` and `CLIENT INFO` are about.
-public enum ClientChoice: Sendable, Equatable { case all, own, some([Int64]) }
+public enum ClientChoice: Sendable, Equatable { case all, own, some([Int64]), kind(isSubscriber: Bool) }
 
 public enum ClusterQuestion: Sendable, Equatable { case slots, shards, nodes, info, ownID }
 
@@ -238,6 +242,7 @@ public struct ClientFilter: Sendable, Equatable {
     public var id: Int64?
     public var address: String?
     public var user: String?
+    public var isSubscriber: Bool?
     /// Of the node, as the client reached it.
     public var localAddress: String?
     /// There are no clients of the kind that is meant.
@@ -253,6 +258,8 @@ enum ConnectionTurn: Sendable, Equatable {
     case authenticate(user: [UInt8]?, password: [UInt8])
     case quit, reset
     case whoAmI
+    case subscribe(Topic.Kind, [[UInt8]])
+    case unsubscribe(Topic.Kind, [[UInt8]])
     case select(RedisDatabase)
     case followerReads(Bool)
     case listUsers(withRules: Bool)

@@ -124,17 +124,17 @@ extension Command {
 
     private static let kinds = ["NORMAL", "MASTER", "REPLICA", "SLAVE", "PUBSUB"]
 
-    /// True: all clients are of this kind. False: none is.
-    private static func isNormal(_ words: inout Arguments) throws(CommandError) -> Bool {
+    /// Returns `nil` for the replication types, which no client has.
+    private static func isSubscriber(_ words: inout Arguments) throws(CommandError) -> Bool? {
         let kind = try words.text()
         guard kinds.contains(kind.uppercased()) else { throw CommandError("ERR Unknown client type '\(kind)'") }
-        return kind.uppercased() == "NORMAL"
+        return ["NORMAL": false, "PUBSUB": true][kind.uppercased()]
     }
 
     private static func choice(_ words: inout Arguments) throws(CommandError) -> ClientChoice {
         guard !words.isAtEnd else { return .all }
         switch (try words.word(), words.left) {
-        case ("TYPE", 1): return try isNormal(&words) ? .all : .some([])
+        case ("TYPE", 1): return try isSubscriber(&words).map { .kind(isSubscriber: $0) } ?? .some([])
         case ("ID", 1...):
             var ids: [Int64] = []
             while !words.isAtEnd { ids.append(try words.integer(or: CommandError("ERR Invalid client ID"))) }
@@ -162,7 +162,9 @@ extension Command {
                 filter.id = id
             case "ADDR": filter.address = try words.text()
             case "LADDR": filter.localAddress = try words.text()
-            case "TYPE": if try !isNormal(&words) { filter.isEmpty = true }
+            case "TYPE":
+                filter.isSubscriber = try isSubscriber(&words)
+                if filter.isSubscriber == nil { filter.isEmpty = true }
             case "USER": filter.user = try words.text()
             case "SKIPME":
                 switch try words.word() {

@@ -20,6 +20,8 @@ extension Command {
             .authenticated: [
                 "ping", "echo", "select", "readonly", "readwrite", "asking", "time", "wait", "lolwut", "multi", "exec",
                 "discard", "unwatch", "flotilla.session", "keys", "scan", "randomkey", "acl|whoami",
+                // Each channel is checked like a key.
+                "publish", "subscribe", "unsubscribe", "psubscribe", "punsubscribe",
                 // Client libraries send these when they connect.
                 "info", "role", "config|get", "client|id", "client|getname", "client|setname", "client|setinfo",
                 "client|info",
@@ -28,7 +30,10 @@ extension Command {
                 "cluster|info", "cluster|myid", "cluster|keyslot", "cluster|countkeysinslot", "cluster|getkeysinslot",
                 "command", "command|count", "command|list", "command|info", "command|docs", "command|getkeys",
             ],
-            .monitor: ["dbsize", "client|list", "slowlog|len"],
+            .monitor: [
+                "dbsize", "client|list", "slowlog|len", "pubsub|channels", "pubsub|shardchannels", "pubsub|numsub",
+                "pubsub|shardnumsub", "pubsub|numpat",
+            ],
             // The slow log holds other users' keys and values.
             .admin: [
                 "slowlog|get", "slowlog|reset", "flushall", "flushdb", "client|kill", "config|set", "acl|users",

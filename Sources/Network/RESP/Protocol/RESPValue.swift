@@ -15,6 +15,8 @@ public enum RESPValue: Sendable, Equatable {
     case map([RESPValue])
     /// Lines for people.
     case lines(String)
+    /// Consecutive pub/sub frames.
+    case push([[RESPValue]])
 
     public static let ok = RESPValue.text("OK")
     public static func string(_ text: String) -> RESPValue { .bytes(Array(text.utf8)) }
@@ -42,6 +44,11 @@ public enum RESPValue: Sendable, Equatable {
         case .map(let values):
             Self.line(version < 3 ? "*" : "%", "\(version < 3 ? values.count : values.count / 2)", to: &bytes)
             for value in values { value.encode(to: &bytes, version: version) }
+        case .push(let frames):
+            for values in frames {
+                Self.line(version < 3 ? "*" : ">", "\(values.count)", to: &bytes)
+                for value in values { value.encode(to: &bytes, version: version) }
+            }
         case .lines(let text):
             if version < 3 {
                 Self.block("$", Array(text.utf8), to: &bytes)
@@ -81,6 +88,7 @@ public enum RESPValue: Sendable, Equatable {
         case .text(let text), .error(let text), .lines(let text): text.utf8.count + 16
         case .integer, .null, .nullArray: 16
         case .bytes(let value): value.count + 16
+        case .push(let frames): frames.joined().reduce(16) { $0 + $1.payloadBytes }
         case .array(let values), .set(let values), .map(let values): values.reduce(16) { $0 + $1.payloadBytes }
         }
     }

@@ -72,6 +72,9 @@ package struct CallRule: Sendable {
         "Consistency/Quarantine": node,
         "Consistency/HoldLog": node,
 
+        "Relay/Deliver": node,
+        "Relay/CountSubscribers": node,
+
         // An admin may open only the export that a backup reads.
         "Peer/OpenExport": CallRule(permission: .admin) {
             guard case .copy? = (try? Flotilla_V1_OpenExportRequest(serializedBytes: $0))?.what else { return nil }

@@ -5,14 +5,15 @@ internal import Logging
 extension LocalGroup {
     /// Serves Redis' clients on the node's own address, if it was told a port.
     func serveRedis(
-        through pipeline: RequestPipeline, connectionsMax: Int, memory: MemoryBudget, meters: RedisMeters,
+        through pipeline: RequestPipeline, _ broker: PubSubBroker, _ waits: WaitCoordinator, connectionsMax: Int,
+        memory: MemoryBudget, meters: RedisMeters,
         status: @escaping @Sendable () async throws -> NodeStatus
     ) async throws -> RedisListener? {
         let options = node.options
         guard let port = options.respPort else { return nil }
         let endpoint = try options.validated()
         let desk = RedisDesk(
-            self, pipeline, password: options.respPassword, memory: memory.clients,
+            self, pipeline, broker, waits, password: options.respPassword, memory: memory.clients,
             meters: meters, status: status)
         let listener = try await RedisListener(
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax, desk: desk)

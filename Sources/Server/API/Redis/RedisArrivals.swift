@@ -4,16 +4,20 @@ internal import Keyspace
 internal import Synchronization
 
 /// Hands results from any thread to a Redis connection's event loop.
-final class RedisArrivals: ResponseSink {
+final class RedisArrivals: ResponseSink, Subscriber {
     enum Arrival: Sendable {
         /// The result of a request in the `CommandQueue`'s current round. `AnswerLoad` has been charged `bytes`.
         case result(index: Int, Result<KvOutcome, KvError>, bytes: Int)
         /// The reply to a command. With `isLast`, the connection closes after it.
         case reply(number: Int, RESPValue, bytes: Int, isLast: Bool)
         case login(number: Int, Result<Principal, KvError>)
+        case message(Publication, Topic, bytes: Int)
+        /// The subscriber has too many unread messages.
+        case overflow
     }
 
     private let arrivals: Mutex<[Arrival]> = Mutex([])
+    private let hasOverflowed: Atomic<Bool> = Atomic(false)
     private let caller: Caller
     private let load: AnswerLoad
     private let wake: @Sendable () -> Void
@@ -30,6 +34,17 @@ final class RedisArrivals: ResponseSink {
 
     func send(_ response: KvResponse) {
         add(.result(index: Int(response.id), response.result.outcome, bytes: charge(response.payloadBytes)))
+    }
+
+    func deliver(_ publication: Publication, for topic: Topic) {
+        guard !hasOverflowed.load(ordering: .relaxed) else { return }
+        guard !load.isHalfFull, !load.isFull else {
+            hasOverflowed.store(true, ordering: .relaxed)
+            return add(.overflow)
+        }
+        let bytes: Int = publication.channel.count + publication.payload.count + topic.name.count + 128
+        load.add(bytes)
+        add(.message(publication, topic, bytes: bytes))
     }
 
     /// Returns the bytes charged. Small results are not counted.

@@ -16,12 +16,14 @@ final class RedisClients: Sendable {
         var library: (name: [UInt8], version: [UInt8]) = ([], [])
         var command = ""
         var version = 2
+        var isSubscriber: Bool = false
         var database: Int = 0
         var user: String = RedisLogin.defaultUser
         let close: @Sendable () -> Void
 
         mutating func note(_ conversation: Conversation, at now: UInt64) {
             (heardAt, command, version) = (now, conversation.lastCommand, conversation.version)
+            isSubscriber = !conversation.subscriptions.isEmpty
             (name, library) = (conversation.name, conversation.library)
             (user, database) = (conversation.login.userName, conversation.database.number)
         }
@@ -71,6 +73,7 @@ final class RedisClients: Sendable {
         var clients = state.withLock { $0.clients }
         switch choice {
         case .all: break
+        case .kind(let isSubscriber): clients = clients.filter { $0.value.isSubscriber == isSubscriber }
         case .own: clients = clients[own].map { [own: $0] } ?? [:]
         case .some(let ids):
             let meant = Set(ids)
@@ -91,6 +94,7 @@ final class RedisClients: Sendable {
                 && (filter.user == nil || filter.user == client.user)
                 && (filter.address == nil || filter.address == client.address)
                 && (filter.localAddress == nil || filter.localAddress == client.localAddress)
+                && filter.isSubscriber != !client.isSubscriber
                 && !(filter.skipsItself && id == own)
         }
         for (id, client) in meant where id != own { client.close() }

@@ -59,12 +59,18 @@ extension RedisConnection {
     func receiveArrivals(_ context: ChannelHandlerContext) {
         guard isOpen else { return drainAfterClose() }
         guard let arrivals else { return }
+        var closeReason: String?
         for arrival in arrivals.take() {
             switch arrival {
             case .result(let index, let result, let bytes):
                 // The charge ends when the oldest pending reply is written, together with the rest of its round.
                 owed.first?.bytes += bytes
                 for completion in queue.finish(index, result) { complete(completion) }
+            case .message(let publication, let topic, let bytes):
+                guard push(publication, for: topic, bytes: bytes) else {
+                    closeReason = "its permission was revoked"; continue
+                }
+            case .overflow: closeReason = "it does not read its messages fast enough"
             case .login(let number, let result): finishLogin(result, number: number)
             case .reply(let number, let reply, let bytes, let isLast):
                 owed[number - first].bytes += bytes
@@ -72,7 +78,7 @@ extension RedisConnection {
                 finish(owed[number - first], with: reply)
             }
         }
-        work(context)
+        if let closeReason { closeSubscriber(because: closeReason, context) } else { work(context) }
     }
 
     func complete(_ completion: CommandQueue.Completion) {

@@ -97,6 +97,8 @@ final class RedisConnection: ChannelInboundHandler {
     var loginDeadline: Scheduled<Void>?
     var backlog: PipelineBacklog = PipelineBacklog()
     var chunksLeft: Int = 0
+    /// Pub/sub messages for the next write, and their charge in `load`.
+    var pushes: (encoded: [UInt8], charged: Int) = ([], 0)
     /// The reply bytes that the client had accepted when the last completed probe began.
     var blockedAtBytes: Int?
     /// A timer of `readsAhead` or `continueBacklog` is pending.
@@ -138,6 +140,8 @@ final class RedisConnection: ChannelInboundHandler {
     func channelInactive(context: ChannelHandlerContext) {
         isEnding = true
         desk.meters.clients.end(id)
+        conversation.subscriptions.removeAll()
+        updateSubscriptions()
         // What it has queued goes.
         (isOpen, conversation) = (false, Conversation(id: id, password: desk.password))
         (owed, next, decoder, gets) = ([], nil, CommandDecoder(), [])
@@ -195,8 +199,8 @@ final class RedisConnection: ChannelInboundHandler {
         hold(heldBytes)
         startRound(context)
         continueBacklog(context)
-        if isInUse == owed.isEmpty, let number {
-            isInUse = !owed.isEmpty
+        if isInUse == (owed.isEmpty && conversation.subscriptions.isEmpty), let number {
+            isInUse.toggle()
             if isInUse { gate.begin(number) } else { gate.end(number) }
         }
         // Nothing is understood behind a command that goes alone, however much comes.
@@ -311,6 +315,10 @@ final class RedisConnection: ChannelInboundHandler {
     ) -> Bool {
         switch turn {
         case .say(let answer):
+            if !conversation.subscriptions.changed.isEmpty {
+                guard running == 0 else { return false }
+                updateSubscriptions()
+            }
             if conversation.login.principal != caller.principal
                 || conversation.allowsFollowerReads != allowsFollowerReads
             {
@@ -412,7 +420,7 @@ final class RedisConnection: ChannelInboundHandler {
     /// Sends what is answered, up to the first command that isn't.
     private func send(_ context: ChannelHandlerContext) {
         recordLatencies()
-        var (bytes, loaded): ([UInt8], Int) = ([], 0)
+        var (bytes, loaded): ([UInt8], Int) = exchange(&pushes, with: ([], 0))
         while let one = owed.first, let answer = one.answer {
             if bytes.isEmpty { bytes.reserveCapacity(min(answer.payloadBytes * owed.count, Self.freeBytes)) }
             owed.removeFirst()

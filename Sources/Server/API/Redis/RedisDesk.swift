@@ -18,6 +18,8 @@ final class RedisDesk: Sendable {
 
     let group: LocalGroup
     let pipeline: RequestPipeline
+    let broker: PubSubBroker
+    let waits: WaitCoordinator
     let directory: RedisDirectory
     let meters: RedisMeters
     let memory: MemoryLedger
@@ -34,11 +36,14 @@ final class RedisDesk: Sendable {
     private let status: @Sendable () async throws -> NodeStatus
 
     init(
-        _ group: LocalGroup, _ pipeline: RequestPipeline, password: [UInt8]?, memory: MemoryLedger, meters: RedisMeters,
+        _ group: LocalGroup, _ pipeline: RequestPipeline, _ broker: PubSubBroker, _ waits: WaitCoordinator,
+        password: [UInt8]?, memory: MemoryLedger, meters: RedisMeters,
         status: @escaping @Sendable () async throws -> NodeStatus
     ) {
         self.group = group
         self.pipeline = pipeline
+        self.broker = broker
+        self.waits = waits
         self.password = password
         passwordHash = group.node.options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
         access = pipeline.access
@@ -160,6 +165,14 @@ final class RedisDesk: Sendable {
     ) async throws -> RESPValue {
         switch question {
         case .time, .replicas, .slowLog, .newSession: return answerAtOnce(question, to: client) ?? .null
+        case .publish(let publication):
+            if let denial = publication.refusal(by: try access.authorizer.keyRights(of: caller.principal)) {
+                return denial
+            }
+            guard counts(publication.payload.count) else { return Self.noRoom }
+            return .integer(await broker.publish(publication))
+        case .subscribers(let query):
+            return query.reply(isProxy ? await broker.clusterCounts(query) : broker.localCounts(query))
         case .role: return await replication(listsFollowers: true).role
         case .info(let sections): return .lines(try await info(sections, for: caller).text(sections))
         case .configuration(let patterns): return configuration(patterns)

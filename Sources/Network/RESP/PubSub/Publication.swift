@@ -1,0 +1,59 @@
+package import FlotillaAuth
+
+/// A message for the subscribers of a channel. Channels are shared by all databases.
+public struct Publication: Sendable, Equatable {
+    public let channel: [UInt8]
+    public let payload: [UInt8]
+    public let isSharded: Bool
+
+    public init(channel: [UInt8], payload: [UInt8], isSharded: Bool) {
+        (self.channel, self.payload, self.isSharded) = (channel, payload, isSharded)
+    }
+
+    static let denied: RESPValue = .error(
+        "NOPERM this user has no permissions to access one of the channels used as arguments")
+
+    /// A grant for a key prefix also covers the channels with that prefix.
+    package func refusal(by rights: Rights?) -> RESPValue? { rights?.canWrite(channel) == true ? nil : Self.denied }
+
+    package func message(for topic: Topic) -> RESPValue {
+        let pattern: [RESPValue] = topic.kind == .pattern ? [.bytes(topic.name)] : []
+        return .push([[.string(topic.kind.prefix + "message")] + pattern + [.bytes(channel), .bytes(payload)]])
+    }
+}
+
+/// A channel or pattern that clients subscribe to.
+public struct Topic: Sendable, Hashable {
+    /// The raw values are sent between nodes.
+    public enum Kind: UInt32, Sendable, CaseIterable {
+        case channel, pattern, shardChannel
+
+        /// Of the names of its commands and messages.
+        var prefix: String { self == .channel ? "" : self == .pattern ? "p" : "s" }
+    }
+
+    public let kind: Kind
+    public let name: [UInt8]
+
+    public init(_ kind: Kind, _ name: [UInt8]) { (self.kind, self.name) = (kind, name) }
+}
+
+/// A `PUBSUB` subcommand.
+public struct SubscriberQuery: Sendable, Equatable {
+    public let kind: Topic.Kind
+    /// Selects the names that match. Without it, `names` selects them.
+    public let pattern: [UInt8]?
+    public let names: [[UInt8]]
+
+    public init(_ kind: Topic.Kind, pattern: [UInt8]? = nil, names: [[UInt8]] = []) {
+        (self.kind, self.pattern, self.names) = (kind, pattern, names)
+    }
+
+    package func reply(_ counts: [[UInt8]: Int]) -> RESPValue {
+        if kind == .pattern { return .integer(counts.count) }
+        guard pattern == nil else {
+            return .array(counts.keys.sorted { $0.lexicographicallyPrecedes($1) }.map { .bytes($0) })
+        }
+        return .array(names.flatMap { name -> [RESPValue] in [.bytes(name), .integer(counts[name, default: 0])] })
+    }
+}

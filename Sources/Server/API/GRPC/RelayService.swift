@@ -1,0 +1,48 @@
+internal import FlotillaRESP
+internal import FoundationEssentials
+internal import GRPCCore
+internal import Keyspace
+internal import Wire
+
+/// The Relay service: publications and wake-ups from other group nodes.
+struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
+    let group: LocalGroup
+    let broker: PubSubBroker
+    let waits: WaitCoordinator
+
+    func deliver(request: Flotilla_V1_DeliverRequest, context: ServerContext) async throws
+        -> Flotilla_V1_DeliverResponse
+    {
+        guard request.clusterID.array == group.node.clusterID else { throw KvError.anotherCluster }
+        var response: Flotilla_V1_DeliverResponse = Flotilla_V1_DeliverResponse()
+        for wire in request.messages {
+            var receivers: Int = 0
+            switch RelayMessage(wire) {
+            case .publish(let publication, let sequence)?:
+                receivers = broker.receive(publication, sequence: sequence, from: request.sender)
+            case .listen?: broker.addGuest(request.senderAddress)
+            case let message?: waits.receive(message, from: request.senderAddress)
+            case nil: break
+            }
+            response.receivers.append(UInt32(clamping: receivers))
+        }
+        return response
+    }
+
+    func countSubscribers(request: Flotilla_V1_CountSubscribersRequest, context: ServerContext) async throws
+        -> Flotilla_V1_CountSubscribersResponse
+    {
+        guard request.clusterID.array == group.node.clusterID else { throw KvError.anotherCluster }
+        guard let kind = Topic.Kind(rawValue: request.kind) else {
+            throw KvError(.invalidArgument, "unknown subscription kind \(request.kind)")
+        }
+        let query: SubscriberQuery = SubscriberQuery(
+            kind, pattern: request.hasPattern ? request.pattern.array : nil, names: request.names.map { $0.array })
+        var response: Flotilla_V1_CountSubscribersResponse = Flotilla_V1_CountSubscribersResponse()
+        for (name, count) in broker.localCounts(query) {
+            response.names.append(Data(name))
+            response.counts.append(UInt32(clamping: count))
+        }
+        return response
+    }
+}

@@ -1,0 +1,135 @@
+internal import FlotillaRESP
+internal import Keyspace
+internal import RaftHost
+internal import RaftLog
+internal import Synchronization
+
+/// Receives publications on any thread, without blocking.
+protocol Subscriber: AnyObject, Sendable {
+    func deliver(_ publication: Publication, for topic: Topic)
+}
+
+/// Delivers publications to this node's subscribers, and broadcasts those of its clients to all other group nodes.
+///
+/// Subscriptions are local, so elections and migrations do not affect them.
+final class PubSubBroker: Sendable {
+    private typealias Table = [[UInt8]: [ObjectIdentifier: any Subscriber]]
+
+    private static let guestLeaseMilliseconds: UInt64 = 5_000
+    private static let sendersMax: Int = 65_536
+    private static let listedBytesMax: Int = 3 << 20
+
+    private let group: LocalGroup
+    private let links: RelayLinks
+    private let tables: Mutex<[Topic.Kind: Table]> = Mutex([:])
+    private let sequence: Mutex<UInt64> = Mutex(0)
+    /// The latest sequence number of each sending process.
+    private let received: Mutex<[UInt64: UInt64]> = Mutex([:])
+    /// Nodes outside the shard map that serve Redis clients, with the ends of their leases.
+    private let guests: Mutex<[String: UInt64]> = Mutex([:])
+
+    init(_ group: LocalGroup) {
+        self.group = group
+        links = group.makeRelayLinks()
+    }
+
+    private var peers: Set<String> {
+        group.mappedNodes.union(guests.withLock { Array($0.keys) }).subtracting([group.node.options.address])
+    }
+
+    func set(_ subscriber: any Subscriber, isSubscribed: Bool, to topic: Topic) {
+        tables.withLock { tables in
+            tables[topic.kind, default: [:]][topic.name, default: [:]][ObjectIdentifier(subscriber)] =
+                isSubscribed ? subscriber : nil
+            if tables[topic.kind]?[topic.name]?.isEmpty == true { tables[topic.kind]?[topic.name] = nil }
+        }
+    }
+
+    /// Returns the number of receivers on all responsive nodes.
+    func publish(_ publication: Publication) async -> Int {
+        let peers: Set<String> = peers
+        let (counts, continuation): (AsyncStream<Int>, AsyncStream<Int>.Continuation) = AsyncStream.makeStream()
+        sequence.withLock { sequence in
+            sequence += 1
+            for peer in peers {
+                links.send(.publish(publication, sequence: sequence), to: peer) { continuation.yield($0) }
+            }
+        }
+        var total: Int = deliver(publication)
+        for await count in counts.prefix(peers.count) { total += count }
+        return total
+    }
+
+    /// A node that is known under two addresses gets a publication twice, and a call that timed out may arrive late.
+    func receive(_ publication: Publication, sequence: UInt64, from sender: UInt64) -> Int {
+        let isNew: Bool = received.withLock { received in
+            guard sender != links.sender, sequence > received[sender, default: 0] else { return false }
+            if received.count >= Self.sendersMax { received = [:] }
+            received[sender] = sequence
+            return true
+        }
+        return isNew ? deliver(publication) : 0
+    }
+
+    private func deliver(_ publication: Publication) -> Int {
+        var topics: [Topic] = [Topic(publication.isSharded ? .shardChannel : .channel, publication.channel)]
+        if !publication.isSharded {
+            // Matching may be slow, and the event loop takes this lock.
+            let patterns: Table = tables.withLock { $0[.pattern] ?? [:] }
+            topics += patterns.keys.filter { Glob($0).matches(publication.channel) }.map { Topic(.pattern, $0) }
+        }
+        var count: Int = 0
+        for topic in topics {
+            for subscriber in tables.withLock({ $0[topic.kind]?[topic.name] ?? [:] }).values {
+                subscriber.deliver(publication, for: topic)
+                count += 1
+            }
+        }
+        return count
+    }
+
+    func localCounts(_ query: SubscriberQuery) -> [[UInt8]: Int] {
+        let table: Table = tables.withLock { $0[query.kind] ?? [:] }
+        let names: [[UInt8]] = query.pattern.map { table.keys.filter(Glob($0).matches) } ?? query.names
+        var (counts, bytes): ([[UInt8]: Int], Int) = ([:], 0)
+        for name in names where bytes < Self.listedBytesMax {
+            counts[name] = table[name]?.count
+            bytes += name.count + 8
+        }
+        return counts
+    }
+
+    func clusterCounts(_ query: SubscriberQuery) async -> [[UInt8]: Int] {
+        await withTaskGroup(of: [[UInt8]: Int].self) { tasks in
+            for peer in peers { tasks.addTask { await self.links.countSubscribers(query, at: peer) } }
+            var counts: [[UInt8]: Int] = localCounts(query)
+            for await more in tasks { counts.merge(more, uniquingKeysWith: +) }
+            return counts
+        }
+    }
+
+    func addGuest(_ address: String) {
+        guests.withLock { $0[address] = HostClock.monotonic() + Self.guestLeaseMilliseconds }
+    }
+
+    /// Keeps publications coming while this node's group has not joined or has left.
+    func run() async {
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            guests.withLock { $0 = $0.filter { $0.value > HostClock.monotonic() } }
+            links.keepOnly(peers)
+            guard group.node.options.respPort != nil, !group.mappedNodes.contains(group.node.options.address) else {
+                continue
+            }
+            let members: [String] = group.node.host?.status.membership.members.map { $0.address } ?? []
+            for peer in peers.union(members) { links.send(.listen, to: peer) }
+        }
+    }
+}
+
+extension LocalGroup {
+    var mappedNodes: Set<String> { Set(map?.groups.values.flatMap { $0.addresses } ?? []) }
+
+    func makeRelayLinks() -> RelayLinks {
+        RelayLinks(from: node.options.address, security: node.options.outgoing) { [node] in node.clusterID }
+    }
+}
