@@ -6,6 +6,7 @@ import time
 from checks import check
 from harness import Cluster, require, wait_for
 from redis_checks import NO_ELECTIONS, Line
+from rpc import status_pb2, unary
 
 
 def equal(found, expected):
@@ -79,8 +80,8 @@ def follower_reads_are_linearizable(engine):
             for number in range(1, 101):
                 writer.ask("INCR", "n")
                 equal(reader.ask("GET", "n"), b"$%d" % number)
-            served = next(row for row in cluster.status(100) if row["address"] == follower.address)
-            require(sum(shard["reads"] for shard in served["shards"]) >= 100, "the follower must serve the reads")
+            served = unary(follower.address, "Status/Node", status_pb2.NodeStatusRequest(), status_pb2.NodeStatus)
+            require(sum(shard.reads for shard in served.shards) >= 100, "the follower must serve the reads")
             reader.socket.sendall(b"GET n\r\nINCR n\r\nREADWRITE\r\nGET n\r\nREADONLY\r\n")
             equal([reader.answer()[:6] for _ in range(5)], [b"$100", b"-MOVED", b"+OK", b"-MOVED", b"+OK"])
 

@@ -38,6 +38,7 @@ import Testing
     @Test func fifteenSeedsMeetEverythingThatCanHappen() {
         var total = World.run(World.Options(seed: 31))
         for seed in UInt64(32)...45 { total.add(World.run(World.Options(seed: seed))) }
+        #expect(total.followerReads > 100)
         #expect(total.crashes > 0 && total.snapshots > 0 && total.changes > 0 && total.maps > 0)
         #expect(total.moves > 0 && total.resumed > 0 && total.damaged > 0)
         #expect(total.runsWithMoves >= 9, "moves in \(total.runsWithMoves) of 15 runs")
