@@ -7,6 +7,13 @@ extension Rights {
         if isAdmin { return nil }
         for condition in transaction.guards where !canRead(condition.key) { return denial("read", condition.key) }
         for command in transaction.commands {
+            if let accesses = command.accesses {
+                for access in accesses {
+                    if access.writes, !canWrite(access.key) { return denial("write", access.key) }
+                    if access.reads, !canRead(access.key) { return denial("read", access.key) }
+                }
+                continue
+            }
             // A grant that covers a command's prefix also covers all keys below it.
             let (key, traits): ([UInt8], CommandTraits) = (command.key, command.traits)
             if traits.contains(.writes), !canWrite(key) { return denial("write", key) }

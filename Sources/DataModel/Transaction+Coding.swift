@@ -5,7 +5,7 @@ internal import Keyspace
 extension Transaction {
     public func encode(to writer: inout ByteWriter) {
         let hasVersions: Bool = guards.contains { $0.absentSince > 0 }
-        writer.byte((isAllOrNothing ? 1 : 0) | (hasVersions ? 2 : 0))
+        writer.byte((isAllOrNothing ? 1 : 0) | (hasVersions ? 2 : 0) | (isStrict ? 4 : 0))
         writer.varint(guards.count)
         for precondition in guards {
             writer.blob(precondition.key)
@@ -23,7 +23,7 @@ extension Transaction {
     public convenience init(from reader: inout ByteReader, stepsMax: Int = .max) throws(CodingError) {
         let flags: UInt8 = try reader.byte()
         let guardCount: Int = try reader.count()
-        guard flags <= 3, guardCount <= stepsMax else { throw CodingError("transaction") }
+        guard flags <= 7, guardCount <= stepsMax else { throw CodingError("transaction") }
         var guards: [KeyGuard] = []
         for _ in 0..<guardCount {
             guards.append(
@@ -35,15 +35,15 @@ extension Transaction {
         guard commandCount <= stepsMax - guardCount else { throw CodingError("transaction") }
         var commands: [any KeyCommand] = []
         for _ in 0..<commandCount { commands.append(try CommandTable.decode(from: &reader)) }
-        self.init(commands, isAllOrNothing: flags & 1 != 0, guards: guards)
+        self.init(
+            commands, form: .transaction, isAllOrNothing: flags & 1 != 0, guards: guards, isStrict: flags & 4 != 0)
     }
 
     /// Of one that gives a single key a value without an end, whatever it had, and keeps to the limits: where the two lie.
     public static func replacement(
         from reader: inout ByteReader
     ) throws(CodingError) -> (key: Range<Int>, value: Range<Int>)? {
-        _ = try reader.flag()
-        guard try reader.count() == 0, try reader.count() == 1 else { return nil }
+        guard try reader.byte() & ~5 == 0, try reader.count() == 0, try reader.count() == 1 else { return nil }
         let key = try reader.blobPlace()
         guard try reader.byte() == SetString.tag else { return nil }
         let value = try reader.blobPlace()

@@ -6,6 +6,8 @@ public struct Execution {
     public let outcome: KvOutcome
     /// The caller stores the changed keys if `outcome.isCarriedOut`.
     public let keys: [AccessedKey]
+    /// The changed rows of collections, which are stored with the keys. A `nil` value deletes the row.
+    public let rows: [(key: [UInt8], value: [UInt8]?)]
     /// The earliest expiry of the live records that were read.
     public let nextExpiry: UInt64?
     /// Bytes read and written.
@@ -13,41 +15,57 @@ public struct Execution {
 }
 
 extension Transaction {
-    private static let tooLarge: CommandRefusal = CommandRefusal(
-        message: "the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or write and "
-            + "return more than \(Limits.transactionAnswersMax) bytes; split it")
 
     /// Executes a valid transaction. Throws the errors of `source`, or a `CommandRefusal`.
     ///
     /// - Parameter version: the version that written keys get.
     public func execute(on source: any RowSource, version: UInt64, isLogged: Bool) throws -> Execution {
-        let isBuffered: Bool = isLogged || traits.contains(.prefix)
-        var rows: RowView = RowView(source, version: version, isBuffered: isBuffered)
-        if isBuffered { _ = try rows.now() }
+        let isBuffered: Bool = isLogged || !traits.isDisjoint(with: [.prefix, .typed])
+        var rows: RowView = RowView(source, version: version, isBuffered: isBuffered, isLogged: isLogged)
+        if isLogged || traits.contains(.prefix) { _ = try rows.now() }
         var results: [KeyAnswer] = []
-        let succeeded: Bool = try run(on: &rows, into: &results, limitsResults: isBuffered)
+        let succeeded: Bool = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
+        let changed: [(key: [UInt8], value: [UInt8]?)] = succeeded && isLogged ? try rows.finishElements() : []
         return Execution(
-            outcome: KvOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys,
-            nextExpiry: rows.nextExpiry, cost: rows.cost)
+            outcome: KvOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys, rows: changed,
+            nextExpiry: rows.nextExpiry, cost: rows.cost + rows.elementWork)
     }
 
-    private func run(on rows: inout RowView, into results: inout [KeyAnswer], limitsResults: Bool) throws -> Bool {
+    private func guardsHold(on rows: inout RowView) throws -> Bool {
         for precondition in guards {
             let record: KeyRecord? = try rows.record(precondition.key)
-            guard rows.cost <= Limits.transactionBytesMax else { throw Self.tooLarge }
+            guard rows.cost <= Limits.transactionBytesMax else { throw CommandRefusal.tooLarge }
             guard precondition.condition.holds(of: record) else { return false }
         }
+        return true
+    }
+
+    /// Returns false if the transaction aborts.
+    func run(on rows: inout RowView, into results: inout [KeyAnswer], limitsResults: Bool) throws -> Bool {
         results.reserveCapacity(commands.count)
         var (skipped, resultBytes): (Int, Int) = (0, 0)
         for command in commands {
-            let result: KeyAnswer = skipped > 0 ? .done(false) : try command.execute(on: &rows)
+            let result: KeyAnswer = skipped > 0 ? .done(false) : try run(command, on: &rows)
             skipped = skipped > 0 ? skipped - 1 : result.cameAbout ? 0 : command.skipsOnFailure
+            if result.isWrongType, let type = result.header?.type {
+                if isStrict || form != .transaction { throw CommandRefusal(message: type.nativeError) }
+                skipped = command.traits.contains(.guardsNext) ? 1 : command.skipsOnFailure
+            }
             results.append(result)
             if limitsResults { resultBytes += result.payloadBytes }
             guard rows.cost + resultBytes <= Limits.transactionBytesMax, resultBytes <= Limits.transactionAnswersMax
-            else { throw Self.tooLarge }
+            else { throw CommandRefusal.tooLarge }
             if isAllOrNothing, !result.cameAbout, !command.traits.contains(.neverAborts) { return false }
         }
         return true
+    }
+
+    private func run(_ command: any KeyCommand, on rows: inout RowView) throws -> KeyAnswer {
+        if traits.contains(.needsString), command.traits.contains(.needsString),
+            let record = try rows.record(command.key), record.type != .string
+        {
+            return record.answer
+        }
+        return try command.execute(on: &rows)
     }
 }

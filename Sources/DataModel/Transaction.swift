@@ -20,12 +20,18 @@ public final class Transaction: Sendable {
     /// Aborts at the first command that fails.
     public let isAllOrNothing: Bool
     public let form: Form
+    /// A type error refuses the whole transaction, because the native API has no result for it. Needs cluster version 3.
+    public let isStrict: Bool
 
     public convenience init(_ commands: [any KeyCommand], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
         self.init(commands, form: .transaction, isAllOrNothing: isAllOrNothing, guards: guards)
     }
 
-    init(_ commands: [any KeyCommand], form: Form, isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
+    init(
+        _ commands: [any KeyCommand], form: Form, isAllOrNothing: Bool = false, guards: [KeyGuard] = [],
+        isStrict: Bool = false
+    ) {
+        self.isStrict = isStrict
         self.form = form
         var traits: CommandTraits = guards.isEmpty ? [] : .logged
         var bytes: Int = guards.reduce(0) { $0 + $1.key.count + $1.condition.operandBytes + 16 }
@@ -51,6 +57,7 @@ public final class Transaction: Sendable {
         payloadBytes = key.count + 16
         traits = GetString(key).traits
         isAllOrNothing = false
+        isStrict = false
         self.form = form
     }
 
@@ -59,22 +66,41 @@ public final class Transaction: Sendable {
 
     /// It has exactly one result per command, so it can be part of a `CommandBatch`.
     @inlinable public var isBatchable: Bool {
-        form == .transaction && guards.isEmpty && !isAllOrNothing && !traits.contains(.prefix)
+        form == .transaction && guards.isEmpty && !isAllOrNothing && traits.isDisjoint(with: [.prefix, .script])
     }
 
     public var isInOneSlot: Bool {
-        if commands.count == 1, guards.isEmpty, commands[0].destination == nil { return true }
+        if commands.count == 1, guards.isEmpty, commands[0].destination == nil, commands[0].accesses == nil {
+            return true
+        }
         func isInSlot(_ other: [UInt8]) -> Bool { other == key || Slot.of(other) == slot }
-        return commands.allSatisfy { isInSlot($0.key) && $0.destination.map(isInSlot) != false }
+        return commands.allSatisfy {
+            isInSlot($0.key) && $0.destination.map(isInSlot) != false
+                && ($0.accesses ?? []).allSatisfy { isInSlot($0.key) }
+        }
             && guards.allSatisfy { isInSlot($0.key) }
     }
 
     public func adjustingExpiries(_ adjust: (KeyLifetime) -> KeyLifetime) -> Transaction {
-        var adjusted: [any KeyCommand] = commands
-        for index in adjusted.indices {
-            if let expiry = adjusted[index].expiry { adjusted[index].expiry = adjust(expiry) }
+        replacingCommands(commands.map { $0.adjustingExpiries(adjust) })
+    }
+
+    public func replacingCommands(_ commands: [any KeyCommand]) -> Transaction {
+        Transaction(commands, form: form, isAllOrNothing: isAllOrNothing, guards: guards, isStrict: isStrict)
+    }
+
+    /// The commands, with script effects expanded.
+    public var flattenedCommands: [any KeyCommand] {
+        guard traits.contains(.scriptEffects) else { return commands }
+        return commands.flatMap { ($0 as? ScriptEffects)?.steps.flatMap { $0.commands } ?? [$0] }
+    }
+
+    /// The keys that the transaction may change.
+    public var writtenKeys: [[UInt8]] {
+        flattenedCommands.flatMap { command -> [[UInt8]] in
+            if let accesses = command.accesses { return accesses.filter { $0.writes }.map { $0.key } }
+            return [command.traits.contains(.writes) ? command.key : nil, command.destination].compactMap { $0 }
         }
-        return Transaction(adjusted, form: form, isAllOrNothing: isAllOrNothing, guards: guards)
     }
 
     /// Describes a violated limit. For the commands that `KvTransaction` can express, it agrees with `KvTransaction.flaw`.
@@ -104,6 +130,9 @@ public final class Transaction: Sendable {
 
     private func validationError(of command: any KeyCommand) -> String? {
         if let error = Self.keyError(command.key) ?? command.destination.flatMap(Self.keyError) { return error }
+        for access in command.accesses ?? [] {
+            if let error = Self.keyError(access.key) { return error }
+        }
         switch command.expiry {
         case .lasts(let time)? where time > Limits.timeMax, .until(let time)? where time > Limits.timeMax:
             return "a TTL or expiry time must be at most \(Limits.timeMax) ms, not \(time)"

@@ -1,4 +1,4 @@
-internal import Bytes
+package import Bytes
 public import Engines
 
 /// A batch under construction, and the state that it will make: the engine's snapshot overlaid with the
@@ -146,33 +146,24 @@ public struct StorageBatch {
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, limit: Int, reading contents: CursorContents = .pairs
     ) throws(EngineError) -> [(key: [UInt8], value: [UInt8])] {
         var found: [(key: [UInt8], value: [UInt8])] = []
-        var pending = (overlay?.rows(family, lower: lower, upper: upper, in: batch) ?? [])[...]
-        func takePending(before key: [UInt8]?) {
-            while found.count < limit, let first = pending.first {
-                if let key, !first.key.lexicographicallyPrecedes(key) { break }
-                pending.removeFirst()
-                if let value = batch.value(at: first.operation, reading: contents) {
-                    found.append((first.key, value))
-                }
-            }
-        }
-        if !fresh.contains(family) {
-            let cursor = try view.cursor(
-                family, lower: lower, upper: upper, reverse: false, reading: contents)
-            while found.count < limit, let (key, value) = try cursor.next({ (Array($0), Array($1)) }) {
-                takePending(before: key)
-                if found.count >= limit { break }
-                if let first = pending.first, first.key == key {
-                    pending.removeFirst()
-                    if let replaced = batch.value(at: first.operation, reading: contents) {
-                        found.append((key, replaced))
-                    }
-                } else {
-                    found.append((key, value))
-                }
-            }
-        }
-        takePending(before: nil)
+        let next: RowIterator<EngineError> = try rows(
+            family, lower: lower, upper: upper, reverse: false, reading: contents)
+        while found.count < limit, let row = try next() { found.append(row) }
         return found
+    }
+
+    /// Iterates over `lower..<upper`. Release the iterator before the next write, which would otherwise copy the batch.
+    package func rows(
+        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
+    ) throws(EngineError) -> RowIterator<EngineError> {
+        let cursor: (any Cursor)? =
+            fresh.contains(family)
+            ? nil : try view.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: contents)
+        let stored: RowIterator<EngineError> = { () throws(EngineError) in try cursor?.next { (Array($0), Array($1)) } }
+        guard let written = overlay else { return stored }
+        return Bytes.overlay(written.keys(family, lower: lower, upper: upper, in: batch), on: stored, reverse: reverse)
+        { [batch] in
+            written.find(family, $0, in: batch, reading: contents) ?? nil
+        }
     }
 }

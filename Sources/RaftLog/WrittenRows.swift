@@ -6,16 +6,10 @@ internal import Engines
 ///
 /// A class, since asking sorts them in. Whoever writes has it alone.
 final class WrittenRows {
-    private struct Key: Hashable {
-        var bytes: [UInt8]
-
-        /// An array would be hashed byte by byte.
-        func hash(into hasher: inout Hasher) { bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
-    }
 
     private var listed: [Int] = []
     /// The last operation of each row.
-    private var families: [FamilyID: [Key: Int]] = [:]
+    private var families: [FamilyID: RowMap<Int>] = [:]
 
     func copy() -> WrittenRows {
         let copy = WrittenRows()
@@ -39,29 +33,25 @@ final class WrittenRows {
     }
 
     /// `nil`: it wasn't written; `.some(nil)`: it was deleted.
-    func find(_ family: FamilyID, _ key: [UInt8], in batch: WriteBatch) -> [UInt8]?? {
+    func find(_ family: FamilyID, _ key: [UInt8], in batch: WriteBatch, reading contents: CursorContents = .pairs)
+        -> [UInt8]??
+    {
         sortIn(batch)
-        guard let operation = families[family]?[Key(bytes: key)] else { return nil }
-        return .some(batch.value(at: operation))
+        guard let operation = families[family]?[key] else { return nil }
+        return .some(batch.value(at: operation, reading: contents))
     }
 
     /// Those of `lower..<upper`, in order.
-    func rows(
-        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, in batch: WriteBatch
-    ) -> [(key: [UInt8], operation: Int)] {
+    func keys(_ family: FamilyID, lower: [UInt8], upper: [UInt8]?, in batch: WriteBatch) -> ArraySlice<[UInt8]> {
         sortIn(batch)
-        var found: [(key: [UInt8], operation: Int)] = []
-        for (key, operation) in families[family] ?? [:] where !key.bytes.lexicographicallyPrecedes(lower) {
-            if upper.map({ key.bytes.lexicographicallyPrecedes($0) }) ?? true { found.append((key.bytes, operation)) }
-        }
-        return found.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        return families[family]?.keys(from: lower, to: upper) ?? []
     }
 
     private func sortIn(_ batch: WriteBatch) {
         guard !listed.isEmpty else { return }
         for operation in listed {
             let (family, key) = batch.key(at: operation)
-            families[family, default: [:]][Key(bytes: key)] = operation
+            families[family, default: RowMap()].set(key, operation)
         }
         listed.removeAll(keepingCapacity: true)
     }

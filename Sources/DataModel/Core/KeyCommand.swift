@@ -9,6 +9,8 @@ public protocol KeyCommand: Sendable {
     var key: [UInt8] { get }
     /// A second key that the command writes.
     var destination: [UInt8]? { get }
+    /// All keys of a command that has several. If it is not `nil`, it replaces `key` and `destination` in checks.
+    var accesses: [KeyAccess]? { get }
     var traits: CommandTraits { get }
     /// The size of the variable-length arguments other than `key`.
     var argumentBytes: Int { get }
@@ -29,6 +31,7 @@ public protocol KeyCommand: Sendable {
 
 extension KeyCommand {
     public var destination: [UInt8]? { nil }
+    public var accesses: [KeyAccess]? { nil }
     public var argumentBytes: Int { 0 }
     public var expiry: KeyLifetime? {
         get { nil }
@@ -37,6 +40,13 @@ extension KeyCommand {
     public var skipsOnFailure: Int { 0 }
     public var blindWrite: [UInt8]? { nil }
     public var validationError: String? { nil }
+}
+
+/// A key of a command, and the permissions that it needs.
+public struct KeyAccess: Sendable {
+    public let key: [UInt8]
+    public let reads: Bool
+    public let writes: Bool
 }
 
 /// A command that `CommandTable` decodes.
@@ -67,18 +77,40 @@ public struct CommandTraits: OptionSet, Sendable {
     @inlinable public static var neverAborts: Self { Self(rawValue: 1 << 6) }
     /// It only returns the key's record.
     @inlinable public static var returnsRecord: Self { Self(rawValue: 1 << 7) }
+    /// It fails if `key` holds a collection.
+    @inlinable public static var needsString: Self { Self(rawValue: 1 << 8) }
+    /// It returns a `Reply`, and needs cluster version 3.
+    @inlinable public static var typed: Self { Self(rawValue: 1 << 9) }
+    /// Its result may hold the only copy of the elements that it removed.
+    @inlinable public static var consumes: Self { Self(rawValue: 1 << 10) }
+    /// A `ScriptCall`, which the leader replaces by its effects.
+    @inlinable public static var script: Self { Self(rawValue: 1 << 11) }
+    /// `ScriptEffects`, which no client may send.
+    @inlinable public static var scriptEffects: Self { Self(rawValue: 1 << 12) }
+    /// If `key` holds a collection, the next command is skipped.
+    @inlinable public static var guardsNext: Self { Self(rawValue: 1 << 13) }
 }
 
 /// Refuses a whole transaction during its execution. Nothing is written.
 public struct CommandRefusal: Error, Equatable {
     public let message: String
+
+    public init(message: String) { self.message = message }
+
+    /// A command of a script returned another result than during the script's run. The leader runs the script again.
+    public static let scriptConflict: CommandRefusal = CommandRefusal(
+        message: "the script's keys kept changing; retry later")
+
+    static let tooLarge: CommandRefusal = CommandRefusal(
+        message: "the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or write and "
+            + "return more than \(Limits.transactionAnswersMax) bytes; split it")
 }
 
 extension KeyCondition {
     /// A comparison reveals whether a guessed value is right.
     var traits: CommandTraits {
         switch self {
-        case .equal, .unchanged: .reads
+        case .equal, .unchanged: [.reads, .needsString]
         case .always, .absent, .present, .version: []
         }
     }

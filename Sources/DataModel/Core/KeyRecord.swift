@@ -8,6 +8,8 @@ public struct KeyRecord: Sendable, Equatable {
     public var end: UInt64?
     /// `KeyAnswer.value` says what it is; 0: it has none.
     public var version: UInt64
+    /// For a collection, `value` holds its metadata.
+    public var type: ValueType = .string
 
     public init(value: [UInt8], end: UInt64? = nil, version: UInt64 = 0) {
         self.value = value
@@ -19,9 +21,27 @@ public struct KeyRecord: Sendable, Equatable {
         self.init(
             value: KeyRows.value(ofRecord: row), end: KeyRows.end(ofRecord: row),
             version: row.withUnsafeBytes { KeyRows.version(ofRecord: $0) })
+        type = KeyRows.type(ofFlags: row.first)
     }
 
-    public var answer: KeyAnswer { .value(value, end: end, version: version) }
+    public var answer: KeyAnswer {
+        type == .string ? .value(value, end: end, version: version) : KeyAnswer(wrongType: self)
+    }
+
+    /// The common prefix of a collection's element rows, or `nil` for a string.
+    public var elementPrefix: [UInt8]? { type == .string ? nil : [KeyRows.element] + value.prefix(8) }
+
+    /// The number of elements of a collection. It is `nil` for a string, and for damaged metadata.
+    public var elementCount: Int? {
+        var reader: ByteReader = ByteReader(value.dropFirst(8), place: "collection")
+        return type == .string ? nil : (try? reader.varint()).map { Int(clamping: $0) }
+    }
+
+    var row: [UInt8] {
+        var row: [UInt8] = []
+        KeyRows.appendHead(end: end, version: version, type: type, to: &row)
+        return row + value
+    }
 }
 
 extension KeyRecord {
@@ -34,8 +54,9 @@ extension KeyCondition {
         case .always: true
         case .absent: record == nil
         case .present: record != nil
-        case .equal(let value): record?.value == value
-        case .unchanged(let value, let end): record.map { $0.value == value && $0.end == end } ?? false
+        case .equal(let value): record?.type == .string && record?.value == value
+        case .unchanged(let value, let end):
+            record.map { $0.type == .string && $0.value == value && $0.end == end } ?? false
         case .version(let version): record?.version == version
         }
     }

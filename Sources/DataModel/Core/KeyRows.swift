@@ -6,6 +6,14 @@ public enum KeyRows {
     @inlinable public static var keyEnd: UInt8 { 0x03 }
     /// User key -> `PaddedExpiry`.
     @inlinable public static var padding: UInt8 { 0x04 }
+    /// The only row of its kind: `KeySample`.
+    @inlinable public static var sample: UInt8 { 0x05 }
+    /// The key prefix of deleted elements -> the row at which their removal continues.
+    @inlinable public static var garbage: UInt8 { 0x06 }
+    /// The only row of its kind: the last collection ID (8 bytes, big-endian).
+    @inlinable public static var lastCollection: UInt8 { 0x07 }
+    /// Collection ID (8 bytes, big-endian), a suffix that depends on the type -> element.
+    @inlinable public static var element: UInt8 { 0x08 }
     /// User key -> record.
     @inlinable public static var user: UInt8 { 0x10 }
 
@@ -22,7 +30,7 @@ public enum KeyRows {
     }
 
     /// A record is a byte of flags, its end if it has one and its version if it has one (8 bytes each, big-endian), and the
-    /// value. The lower half of the flags is for the value's type; so far there are only strings.
+    /// value. The lower half of the flags is the `ValueType`.
     public static func record(_ value: [UInt8], end: UInt64? = nil, version: UInt64 = 0) -> [UInt8] {
         var record: [UInt8] = []
         record.reserveCapacity(17 + value.count)
@@ -32,8 +40,8 @@ public enum KeyRows {
     }
 
     /// What a record has before its value.
-    public static func appendHead(end: UInt64?, version: UInt64, to record: inout [UInt8]) {
-        record.append((end == nil ? 0 : endFlag) | (version == 0 ? 0 : versionFlag))
+    public static func appendHead(end: UInt64?, version: UInt64, type: ValueType = .string, to record: inout [UInt8]) {
+        record.append(type.rawValue | (end == nil ? 0 : endFlag) | (version == 0 ? 0 : versionFlag))
         if let end { append(end, to: &record) }
         if version != 0 { append(version, to: &record) }
     }
@@ -83,7 +91,14 @@ public enum KeyRows {
     /// Whether a row is what `record` writes.
     public static func isRecord(_ row: UnsafeRawBufferPointer) -> Bool {
         guard let flags = row.first else { return false }
-        return flags & ~(endFlag | versionFlag) == 0 && row.count >= headerBytes(flags)
+        return ValueType(rawValue: flags & ~(endFlag | versionFlag)) != nil && row.count >= headerBytes(flags)
+    }
+
+    public static func type(ofFlags flags: UInt8?) -> ValueType { ValueType(rawValue: (flags ?? 0) & 0x0f) ?? .string }
+
+    /// The common prefix of a collection's element rows, or `nil` for a string.
+    public static func elementPrefix(ofRecord record: [UInt8]) -> [UInt8]? {
+        type(ofFlags: record.first) == .string ? nil : KeyRecord(row: record).elementPrefix
     }
 
     public static func keyEndRow(_ end: UInt64, _ key: [UInt8]) -> [UInt8] {

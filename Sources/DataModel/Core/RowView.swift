@@ -1,11 +1,14 @@
 internal import Bytes
 internal import Keyspace
 
+/// Returns the next row, or `nil` at the end.
+public typealias RowScan = () throws -> (key: [UInt8], value: [UInt8])?
+
 /// Stored rows at one point in time.
 public protocol RowSource: AnyObject {
     func row(_ key: [UInt8]) throws -> [UInt8]?
-    /// At most `limit` row keys in `lower..<upper`, in order.
-    func rowKeys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws -> [[UInt8]]
+    /// Iterates over the rows of `lower..<upper`. With `keysOnly`, the values may be empty.
+    func rows(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan
     /// The time by which keys expire, in Unix milliseconds.
     func time() throws -> UInt64
 }
@@ -18,6 +21,8 @@ public struct AccessedKey {
     /// The source has a row for the key, which may have expired.
     public let isStored: Bool
     public let storedExpiry: UInt64?
+    /// The element prefix of the stored row, if it is a collection.
+    var storedElements: [UInt8]?
     public fileprivate(set) var isChanged: Bool = false
     /// The key had expired, and its row is to be removed.
     public fileprivate(set) var isPurged: Bool = false
@@ -48,8 +53,50 @@ public struct RowView {
     /// Bytes read and written. It decides refusals, so its accounting is part of the log format.
     var cost: Int = 0
 
-    init(_ source: any RowSource, version: UInt64, isBuffered: Bool) {
-        (self.source, self.version, self.isBuffered) = (source, version, isBuffered)
+    private let isLogged: Bool
+    private var elementRows: ElementRows?
+
+    init(_ source: any RowSource, version: UInt64, isBuffered: Bool, isLogged: Bool) {
+        (self.source, self.version, self.isBuffered, self.isLogged) = (source, version, isBuffered, isLogged)
+    }
+
+    /// A view of the same source without this one's writes.
+    var blank: RowView { RowView(source, version: version, isBuffered: isBuffered, isLogged: isLogged) }
+
+    var elements: ElementRows {
+        mutating get {
+            let rows: ElementRows = elementRows ?? ElementRows(source, isLogged: isLogged)
+            elementRows = rows
+            return rows
+        }
+    }
+
+    var elementWork: Int { elementRows?.work ?? 0 }
+
+    /// Discards the collections that no key refers to any more, and returns all changed element rows.
+    mutating func finishElements() throws -> [(key: [UInt8], value: [UInt8]?)] {
+        var replaced: [[UInt8]] = []
+        for key in keys where key.isChanged {
+            if let prefix = key.storedElements, prefix != key.record?.elementPrefix { replaced.append(prefix) }
+        }
+        guard elementRows != nil || !replaced.isEmpty else { return [] }
+        return try elements.finish(replaced: replaced) { [keys] in Set(keys.compactMap { $0.record?.elementPrefix }) }
+    }
+
+    /// All live keys with a prefix, in order.
+    mutating func liveKeys(prefix: [UInt8]) throws -> [[UInt8]] {
+        let (lower, now): ([UInt8], UInt64) = (KeyRows.userKey(prefix), try now())
+        let next: RowScan = try elements.scan(from: lower, to: successor(ofPrefix: lower) ?? lower)
+        var found: Set<[UInt8]> = []
+        while let row = try next() {
+            guard KeyRows.end(ofRecord: row.value) ?? .max > now else { continue }
+            try elements.retain(row.key.count)
+            found.insert(Array(row.key.dropFirst()))
+        }
+        for accessed in keys where accessed.key.starts(with: prefix) {
+            if accessed.record == nil { found.remove(accessed.key) } else { found.insert(accessed.key) }
+        }
+        return found.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     mutating func now() throws -> UInt64 {
@@ -95,9 +142,10 @@ public struct RowView {
         let costMax: Int = cost + Self.scanBytesMax
         var pairs: [KvPair] = []
         while lower.lexicographicallyPrecedes(upper) {
-            let stored: [[UInt8]] = try source.rowKeys(
-                from: KeyRows.userKey(lower), to: KeyRows.userKey(upper), limit: Self.scanPageKeys
-            ).map { Array($0.dropFirst()) }
+            let next: RowScan = try source.rows(
+                from: KeyRows.userKey(lower), to: KeyRows.userKey(upper), reverse: false, keysOnly: true)
+            var stored: [[UInt8]] = []
+            while stored.count < Self.scanPageKeys, let row = try next() { stored.append(Array(row.key.dropFirst())) }
             let pageEnd: [UInt8] = stored.count < Self.scanPageKeys ? upper : (stored.last ?? []) + [0]
             let buffered: [[UInt8]] = keys.lazy.map { $0.key }.filter { [lower] in
                 !$0.lexicographicallyPrecedes(lower) && $0.lexicographicallyPrecedes(pageEnd)
@@ -107,7 +155,9 @@ public struct RowView {
                     return pairs
                 }
                 cost += Self.visitBytes
-                if let record = try record(key) { pairs.append(KvPair(key: key, value: record.value)) }
+                if let record = try record(key) {
+                    pairs.append(KvPair(key: key, value: record.type == .string ? record.value : []))
+                }
             }
             lower = pageEnd
         }
@@ -141,6 +191,8 @@ public struct RowView {
             isLive = try expiry > now()
             if isLive { nextExpiry = min(nextExpiry ?? .max, expiry) }
         }
-        return AccessedKey(key: key, record: isLive ? KeyRecord(row: row) : nil, isStored: true, storedExpiry: expiry)
+        return AccessedKey(
+            key: key, record: isLive ? KeyRecord(row: row) : nil, isStored: true, storedExpiry: expiry,
+            storedElements: KeyRows.elementPrefix(ofRecord: row))
     }
 }

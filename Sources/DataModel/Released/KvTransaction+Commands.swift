@@ -3,8 +3,10 @@ public import Keyspace
 // Translates the released transaction API. New commands do not appear here.
 
 extension Transaction {
-    public convenience init(_ released: KvTransaction) {
-        self.init(released.steps.map { $0.command }, isAllOrNothing: released.isAllOrNothing, guards: released.guards)
+    public convenience init(_ released: KvTransaction, isStrict: Bool = false) {
+        self.init(
+            released.steps.map { $0.command }, form: .transaction, isAllOrNothing: released.isAllOrNothing,
+            guards: released.guards, isStrict: isStrict)
     }
 }
 
@@ -44,7 +46,7 @@ extension KeyStep {
 extension KeyAction {
     fileprivate init?(_ command: any KeyCommand) {
         switch command {
-        case is GetString: self = .read
+        case is GetString, is GetBeforeWrite: self = .read
         case let command as SetString: self = .set(value: command.value, if: command.condition, command.lifetime)
         case let command as DeleteKey: self = .delete(if: command.condition)
         case let command as AppendString: self = .append(command.suffix)

@@ -10,7 +10,8 @@ struct SingleKeyWrite: KeyCommand {
 
     var traits: CommandTraits {
         let traits: CommandTraits = operation.addsData ? [.writes, .addsData] : .writes
-        if case .compareAndSet(_?, _) = operation { return traits.union(.reads) }
+        if case .compareAndSet(_?, _) = operation { return traits.union([.reads, .needsString]) }
+        if case .append = operation { return traits.union(.needsString) }
         return traits
     }
 

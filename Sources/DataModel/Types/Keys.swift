@@ -67,11 +67,12 @@ public struct ExpireKey: KeyCommand, DecodableCommand {
     }
 
     public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        guard let record = try rows.record(key) else { return .done(false) }
+        guard var record = try rows.record(key) else { return .done(false) }
         let now: UInt64 = try rows.now()
         let expiry: UInt64? = lifetime.end(now: now, before: record.end)
         guard condition.allows(expiry, after: record.end) else { return .done(false) }
-        try rows.store(KeyRecord(value: record.value, end: expiry).unlessOver(at: now), at: key)
+        record.end = expiry
+        try rows.store(record.unlessOver(at: now), at: key)
         return .done(true)
     }
 }
@@ -103,7 +104,7 @@ public struct RenameKey: KeyCommand, DecodableCommand {
     }
 
     public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        let result: KeyAnswer = try CopyKey(key, to: target, replaces: replaces).execute(on: &rows)
+        let result: KeyAnswer = try CopyKey(key, to: target, replaces: replaces).copyRecord(on: &rows)
         guard try rows.record(key) != nil else { return .refused(.noSuchKey) }
         guard key != target else { return .done(replaces) }
         if result.cameAbout { try rows.store(nil, at: key) }
@@ -138,6 +139,16 @@ public struct CopyKey: KeyCommand, DecodableCommand {
     }
 
     public func execute(on rows: inout RowView) throws -> KeyAnswer {
+        let result: KeyAnswer = try copyRecord(on: &rows)
+        if result.cameAbout, var record = try rows.record(target), let prefix = record.elementPrefix {
+            record.value = try rows.elements.copyCollection(at: prefix).dropFirst() + Array(record.value.dropFirst(8))
+            try rows.store(record, at: target)
+        }
+        return result
+    }
+
+    /// Afterwards, both keys of a collection refer to the same elements.
+    fileprivate func copyRecord(on rows: inout RowView) throws -> KeyAnswer {
         let (record, old): (KeyRecord?, KeyRecord?) = (try rows.record(key), try rows.record(target))
         let copies: Bool = record != nil && key != target && (replaces || old == nil)
         if copies { try rows.store(record, at: target) }

@@ -26,6 +26,22 @@ public struct GetString: KeyCommand, DecodableCommand {
     }
 }
 
+/// The read of a command that also writes the key, such as `GETDEL`. The write is skipped if the key is a collection.
+public struct GetBeforeWrite: KeyCommand, DecodableCommand {
+    static let tags: [UInt8] = [32]
+    public let key: [UInt8]
+
+    public var traits: CommandTraits { [.reads, .returnsValues, .guardsNext] }
+
+    public init(_ key: [UInt8]) { self.key = key }
+
+    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) { self.init(key) }
+
+    public func encode(to writer: inout ByteWriter) { writer.byte(Self.tags[0]) }
+
+    public func execute(on rows: inout RowView) throws -> KeyAnswer { try GetString(key).execute(on: &rows) }
+}
+
 /// Sets a value if a condition holds.
 public struct SetString: KeyCommand, DecodableCommand {
     static let tag: UInt8 = 1
@@ -86,7 +102,7 @@ public struct AppendString: KeyCommand, DecodableCommand {
     public let key: [UInt8]
     let suffix: [UInt8]
 
-    public var traits: CommandTraits { [.writes, .addsData] }
+    public var traits: CommandTraits { [.writes, .addsData, .needsString] }
     public var argumentBytes: Int { suffix.count }
 
     public init(_ key: [UInt8], _ suffix: [UInt8]) {
@@ -116,7 +132,7 @@ public struct SetRange: KeyCommand, DecodableCommand {
     let offset: Int
     let bytes: [UInt8]
 
-    public var traits: CommandTraits { [.writes, .addsData] }
+    public var traits: CommandTraits { [.writes, .addsData, .needsString] }
     public var argumentBytes: Int { bytes.count }
 
     public init(_ key: [UInt8], offset: Int, _ bytes: [UInt8]) {
@@ -148,7 +164,7 @@ public struct Increment: KeyCommand, DecodableCommand {
     public let key: [UInt8]
     let amount: Int64
 
-    public var traits: CommandTraits { [.reads, .writes, .addsData] }
+    public var traits: CommandTraits { [.reads, .writes, .addsData, .needsString] }
 
     public init(_ key: [UInt8], by amount: Int64) {
         self.key = key
@@ -166,7 +182,7 @@ public struct Increment: KeyCommand, DecodableCommand {
 
     public func execute(on rows: inout RowView) throws -> KeyAnswer {
         try rows.update(key) { record in
-            guard let old = record.map({ number($0.value) }) ?? 0 else { return .refused(.notANumber) }
+            guard let old = record.map({ Int64(decimal: $0.value) }) ?? 0 else { return .refused(.notANumber) }
             let (sum, overflows): (Int64, Bool) = old.addingReportingOverflow(amount)
             guard !overflows else { return .refused(.overflow) }
             record = KeyRecord(value: Array(String(sum).utf8), end: record?.end)
@@ -182,7 +198,7 @@ public struct IncrementDecimal: KeyCommand, DecodableCommand {
     public let key: [UInt8]
     let amount: [UInt8]
 
-    public var traits: CommandTraits { [.reads, .writes, .addsData, .returnsValues] }
+    public var traits: CommandTraits { [.reads, .writes, .addsData, .returnsValues, .needsString] }
     public var argumentBytes: Int { amount.count }
 
     public init(_ key: [UInt8], by amount: [UInt8]) {
@@ -218,13 +234,4 @@ private func overwrite(_ record: inout KeyRecord?, at offset: Int, with bytes: [
     changed.value.replaceSubrange(offset..<min(offset + bytes.count, changed.value.count), with: bytes)
     record = changed
     return .length(changed.value.count)
-}
-
-/// As Redis reads one: no plus sign, no zero before other digits, no spaces.
-private func number(_ text: [UInt8]) -> Int64? {
-    let digits = text.first == UInt8(ascii: "-") ? text.dropFirst() : text[...]
-    guard let first = digits.first, digits.count <= 19, digits.allSatisfy({ (0x30...0x39).contains($0) }),
-        first != 0x30 || text.count == 1
-    else { return nil }
-    return Int64(String(decoding: text, as: UTF8.self))
 }

@@ -55,6 +55,10 @@ final class ShardCheck {
             keyEnds.add(
                 key: UnsafeRawBufferPointer(rebasing: key[9...]), value: UnsafeRawBufferPointer(rebasing: key[1..<9]))
         case KeyRows.padding where key.count > 1: break
+        case KeyRows.sample where key.count == 1, KeyRows.lastCollection where key.count == 1: break
+        case KeyRows.element where key.count > 9, KeyRows.garbage where key.count > 9,
+            ShardRows.result where key.count == 25:
+            break
         case ShardRows.session where key.count == 17:
             guard let row = try? SessionRow(encoded: Array(value)) else {
                 return wrong(key, "a session row that can't be read")

@@ -123,14 +123,18 @@ package struct CommandQueue: Sendable {
 
     private func concurrentWrites(in topology: Topology) -> Int {
         let slot: Int = entries[0].transaction.slot
-        guard isProxy else { return entries.prefix { !$0.transaction.isRead }.count }
+        // A script reaches the log later than the writes after it, and a proxy forwards pops.
+        let excluded: CommandTraits = isProxy ? [.script, .consumes] : .script
+        let writes: ArraySlice<Entry> = entries.prefix {
+            !$0.transaction.isRead && $0.transaction.traits.isDisjoint(with: excluded)
+        }
+        guard isProxy else { return writes.count }
         guard let map = topology.map, let row = map.row(topology.shard(slot)), row.gid == topology.ledGroup,
             row.move?.phase != .moving
         else { return 1 }
         // A refused write can be forwarded only if no later one was executed, and a freeze refuses only one shard.
-        return entries.prefix {
-            !$0.transaction.isRead
-                && (map.groups.count == 1 || topology.shard($0.transaction.slot) == topology.shard(slot))
+        return writes.prefix {
+            map.groups.count == 1 || topology.shard($0.transaction.slot) == topology.shard(slot)
         }.count
     }
 

@@ -557,6 +557,8 @@ public struct Conversation: Sendable {
             var expected = KeyCondition.absent
             if case .value(let value, let end, let version) = answer {
                 expected = version == 0 ? .unchanged(value, end: end) : .version(version)
+            } else if let header = answer.header {
+                expected = .version(header.version)
             }
             guards.append(KeyGuard(step.key, expected, absentSince: answer == .absent ? outcome.readVersion : 0))
         }

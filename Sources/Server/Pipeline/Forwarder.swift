@@ -50,6 +50,7 @@ final class Forwarder: Sendable {
     private func send(_ request: Request, encodesBatches: Bool, done: @escaping Completion) {
         if let error = request.backpressure { return done(.failed(error)) }
         guard let operation = encode(request, encodesBatches: encodesBatches) else {
+            if request.batch != nil { return done(.failed(.needsVersion3)) }
             return done(
                 .failed(KvError(.failedPrecondition, "this request cannot be forwarded; send it to the leader")))
         }
@@ -68,7 +69,14 @@ final class Forwarder: Sendable {
         switch request.operation {
         case .execute(let batch):
             // The released form shares its values with the request, while an encoded batch is a copy.
-            if batch.count == 1 || !encodesBatches, let released = batch.first.releasedRequest(request.session) {
+            // It also turns a type error into a refusal, which a Redis transaction must not get.
+            let isNative: Bool =
+                batch.first.isStrict || batch.first.form != .transaction
+                || batch.first.traits.isDisjoint(with: [.returnsValues, .needsString])
+
+            if batch.count == 1 && isNative || !encodesBatches,
+                let released = batch.first.releasedRequest(request.session)
+            {
                 return released
             }
             guard encodesBatches else { return nil }

@@ -12,6 +12,9 @@ extension KvError {
         .unavailable, "a controller node stores no keys; use a group node, or set `forward` in the request")
     static let diskFull: KvError = KvError(
         .noSpace, "the leader's disk is nearly full and accepts only deletes; free disk space")
+    static let needsVersion3: KvError = KvError(
+        .failedPrecondition,
+        "collections, bit commands and scripts need cluster version 3; run `flotilla upgrade finalize`")
     static let overloaded: KvError = KvError(
         .busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)
     static let unreadResponses: KvError = KvError(

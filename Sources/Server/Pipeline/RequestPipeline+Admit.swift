@@ -30,14 +30,21 @@ extension RequestPipeline {
         }
     }
 
-    /// Release 70b7754 can decode neither a batch nor `absentSince`.
+    /// Release 70b7754 cannot decode batches, `absentSince` or collection commands.
     private func checkVersion(_ request: Request, in group: LocalGroup) -> KvError? {
         guard !group.supportsBatches else { return nil }
         request.truncate(to: 1)
-        guard request.batch?.first.guards.contains(where: { $0.absentSince > 0 }) == true,
-            (try? group.node.activeVersion()) ?? .v2 < .v3
+        guard let transaction = request.batch?.first,
+            case let hasAbsence = transaction.guards.contains(where: { $0.absentSince > 0 }),
+            hasAbsence || !transaction.traits.isDisjoint(with: [.typed, .guardsNext]), !group.isAtVersion3
         else { return nil }
-        return KvError(.failedPrecondition, "absent_since needs cluster version 3; run `flotilla upgrade finalize`")
+        if hasAbsence {
+            return KvError(.failedPrecondition, "absent_since needs cluster version 3; run `flotilla upgrade finalize`")
+        }
+        guard let released = KvTransaction(transaction) else { return .needsVersion3 }
+        // Without collections, the released commands have the same effect.
+        request.operation = .execute(CommandBatch(Transaction(released)))
+        return nil
     }
 
     private func checkSpace(_ request: Request, in group: LocalGroup) -> KvError? {

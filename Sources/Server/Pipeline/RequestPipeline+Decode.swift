@@ -45,12 +45,15 @@ extension RequestPipeline: KvHandler {
     }
 
     private func batch(of transaction: KvTransaction, budget: inout Int) throws(KvError) -> CommandBatch {
-        guard !transaction.encodedBatch.isEmpty else { return CommandBatch(Transaction(transaction)) }
+        guard !transaction.encodedBatch.isEmpty else {
+            return CommandBatch(Transaction(transaction, isStrict: group?.supportsBatches ?? false))
+        }
         guard budget > 0 else { throw .overloaded }
         var reader: ByteReader = ByteReader(transaction.encodedBatch, place: "command batch")
         do throws(CodingError) {
             let batch: CommandBatch = try CommandBatch(from: &reader)
             try reader.finish()
+            guard !batch.traits.contains(.scriptEffects) else { throw CodingError("command batch") }
             budget -= batch.payloadBytes
             return batch
         } catch {

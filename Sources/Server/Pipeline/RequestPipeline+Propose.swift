@@ -77,7 +77,7 @@ extension RequestPipeline {
     /// A read in a batch reports the same TTL as a read by itself, which leaves out the padding for network delay.
     private func withoutPadding(_ outcome: KvOutcome, in group: LocalGroup) -> KvOutcome {
         var nextExpiry: UInt64 = .max
-        for case .value(_, let expiry?, _) in outcome.answers { nextExpiry = min(nextExpiry, expiry) }
+        for answer in outcome.answers { nextExpiry = min(nextExpiry, answer.header?.expiry ?? .max) }
         guard nextExpiry < .max, let time = group.node.host?.time else { return outcome }
         var adjusted: KvOutcome = outcome
         adjusted.time = max(outcome.time, min(time.reportedTime(shardTime: outcome.time), nextExpiry - 1))

@@ -58,6 +58,7 @@ extension RequestPipeline {
                 if mayWait, let expiry = record?.end, try expiry <= reader.time(of: shard, at: group.node.host?.time) {
                     return nil
                 }
+                if let type = record?.type, type != .string { return .failure(.invalid(type.nativeError)) }
                 return .success(.value(record?.value))
             }
         }

@@ -19,7 +19,10 @@ extension RequestPipeline {
             request.isFollowerRead = request.isRead && group?.node.isAtNewestVersion == true && group?.isLeader == false
         }
         guard request.routing == .localFirst else { return }
-        if let group, request.isFollowerRead || group.isLeader,
+        // The forwarder's session lets a popped element survive a change of leader, so even a leader forwards pops.
+        let needsSession: Bool =
+            !request.isRead && request.session == nil && request.batch?.traits.contains(.consumes) == true
+        if let group, !needsSession, request.isFollowerRead || group.isLeader,
             group.owner(of: request.shard).map({ $0 == group.gid }) != false
         {
             return
@@ -77,7 +80,10 @@ extension RequestPipeline {
     func forward(_ request: Request) {
         request.routing = .remote
         forwarder.forward(
-            request, owner: group?.owner(of: request.shard) ?? .none, encodesBatches: group?.supportsBatches ?? false
+            request, owner: group?.owner(of: request.shard) ?? .none,
+            encodesBatches: group.map {
+                $0.supportsBatches || request.batch?.traits.contains(.typed) == true && $0.isAtVersion3
+            } ?? false
         ) { self.reply(to: request, $0) }
     }
 }

@@ -23,7 +23,8 @@ extension GroupCommand {
 
     private var needsTimeBounds: Bool {
         switch self {
-        case .execute(let batch, _): (0..<batch.count).contains { batch[$0].commands.contains { $0.expiry != nil } }
+        case .execute(let batch, _):
+            (0..<batch.count).contains { batch[$0].flattenedCommands.contains { $0.expiry != nil } }
         case .activate: true
         default: false
         }

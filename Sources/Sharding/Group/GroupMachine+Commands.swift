@@ -8,41 +8,21 @@ internal import RaftLog
 extension GroupMachine {
     /// A batch ends once its transactions have read and written this many bytes.
     private static let batchCostMax: Int = 2 << 20
-    /// Batches leave the rest of a session's row to single writes, which cannot shorten their results.
-    private static let batchSessionBytesMax: Int = SessionLimits.answerBytesMax * 3 / 4
-
-    private struct BatchBudget {
-        var cost: Int = 0
-        /// The space left for results in the session's row. A retry must find all of them there.
-        var sessionBytes: Int?
-
-        /// Returns false if the results do not fit.
-        mutating func reserve(for results: [KeyAnswer]) -> Bool {
-            guard let available = sessionBytes else { return true }
-            let left: Int = results.reduce(available) { $0 - $1.encodedBytesMax }
-            sessionBytes = left
-            return left >= 0
-        }
-    }
 
     /// Executes the first transaction, and the following ones until one is refused or exceeds the budget.
     mutating func execute(
-        _ batch: CommandBatch, in session: SessionStamp?, at start: Place, _ context: inout ApplyContext
+        _ batch: CommandBatch, at start: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
-        var budget: BatchBudget = BatchBudget()
+        var cost: Int = 0
         var outcome: KvOutcome
-        switch try execute(batch.first, allowsBlindWrite: batch.count > 1, within: &budget, at: start, &context) {
+        switch try execute(batch.first, allowsBlindWrite: batch.count > 1, cost: &cost, at: start, &context) {
         case .failure(let refusal): return .failure(refusal)
         case .success(let first): outcome = first
         }
         if let reply = batch.first.singleKeyReply(outcome) { return .success(.key(reply)) }
-        if let session, batch.count > 1 {
-            let free: Int = Self.batchSessionBytesMax - rowBytes(of: session, in: start.shard)
-            budget.sessionBytes = min(free, SessionLimits.outcomeBytesMax) - KvOutcome.encodedHeaderBytesMax
-            _ = budget.reserve(for: outcome.answers)
-        }
+
         for transaction in batch.rest {
-            guard budget.cost < Self.batchCostMax, transaction.validationError == nil else { break }
+            guard cost < Self.batchCostMax, transaction.validationError == nil else { break }
             let located: Result<Place, KeyRefusal> = try transaction.key.withUnsafeBufferPointer {
                 (key) throws(EngineError) in
                 try place(of: key, at: start.index, in: &context)
@@ -50,7 +30,7 @@ extension GroupMachine {
             // The outcome has one time, and a shard's clock may differ after a migration.
             guard case .success(let place) = located, place.now == start.now,
                 case .success(let next) = try execute(
-                    transaction, allowsBlindWrite: true, within: &budget, at: place, &context)
+                    transaction, allowsBlindWrite: true, cost: &cost, at: place, &context)
             else { break }
             outcome.answers += next.answers
         }
@@ -58,12 +38,14 @@ extension GroupMachine {
     }
 
     private mutating func execute(
-        _ logged: Transaction, allowsBlindWrite: Bool, within budget: inout BatchBudget, at place: Place,
+        _ logged: Transaction, allowsBlindWrite: Bool, cost: inout Int, at place: Place,
         _ context: inout ApplyContext
     ) throws(EngineError) -> Result<KvOutcome, KeyRefusal> {
-        let sessionIsFull: KeyRefusal = .busy("the session has no space for the result")
+        guard version >= .v3 || !logged.traits.contains(.typed) else {
+            return .failure(.invalid("collections and scripts need cluster version 3"))
+        }
         if allowsBlindWrite, logged.commands.count == 1, let value = logged.commands[0].blindWrite {
-            guard budget.reserve(for: Self.replaced) else { return .failure(sessionIsFull) }
+
             return try put(logged.key, value, at: place, &context).map { _ in KvOutcome(Self.replaced, time: place.now)
             }
         }
@@ -79,12 +61,13 @@ extension GroupMachine {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
             var outcome: KvOutcome = execution.outcome
-            guard budget.reserve(for: outcome.answers) else { return .failure(sessionIsFull) }
-            budget.cost += outcome.answers.reduce(execution.cost) { $0 + $1.payloadBytes }
+
+            cost += outcome.answers.reduce(execution.cost) { $0 + $1.payloadBytes }
             if plant == .keepsHalf { outcome.isCarriedOut = true }
             if outcome.isCarriedOut {
                 try recordPadding(of: transaction, execution.keys, at: place, &context)
                 for key in execution.keys { try store(key, at: place, &context) }
+                try storeElements(execution.rows, at: place, &context)
             }
             return .success(outcome)
         }
@@ -129,8 +112,10 @@ private final class AppliedRows: RowSource {
     func row(_ key: [UInt8]) throws -> [UInt8]? { try context.get(place.family, key) }
     func time() -> UInt64 { place.now }
 
-    func rowKeys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws -> [[UInt8]] {
-        try context.scan(place.family, lower: lower, upper: upper, limit: limit, reading: .keys).map { $0.key }
+    func rows(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
+        let next: RowIterator<EngineError> = try context.storage.rows(
+            place.family, lower: lower, upper: upper, reverse: reverse, reading: keysOnly ? .keys : .pairs)
+        return { try next() }
     }
 }
 
@@ -144,7 +129,9 @@ extension Transaction {
         } catch let error as EngineError {
             throw error
         } catch let refusal as CommandRefusal {
-            return .failure(.invalid(refusal.message))
+            return .failure(refusal == .scriptConflict ? .busy(refusal.message) : .invalid(refusal.message))
+        } catch let error as CodingError {
+            throw .corruption(place: error.place)
         } catch {
             invariantFailure("a command threw \(error)")
         }

@@ -56,11 +56,14 @@ extension GroupMachine {
         if let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
         let (shard, family) = (place.shard, place.family)
         // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
-        if try mayEnd(shard, family, in: context) {
+        if try mayEnd(shard, family, in: context) ? true : mayHoldCollections(shard, family, in: context) {
             let key = Array(key)
-            let before = try context.get(family, KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:))
+            let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
+            let before = stored.flatMap(KeyRows.end(ofRecord:))
+            try discardElements(of: stored, shard, family, at: place.index, &context)
             try setEnd(of: key, nil, after: before, of: shard, in: family, at: place.index, &context)
         }
+        try sample(UnsafeRawBufferPointer(key), exists: true, shard, family, at: place.index, &context)
         try putRow(
             shard, family, KeyRows.user, key: { $0.bytes.append(contentsOf: key) },
             value: {
@@ -94,7 +97,10 @@ extension GroupMachine {
         try setEnd(
             of: key, record?.end, after: stored.flatMap(KeyRows.end(ofRecord:)),
             of: shard, in: family, at: index, &context)
-        if record == nil { recordDeletion(of: key, row: stored, in: shard, at: index) }
+        if record == nil {
+            recordDeletion(of: key, row: stored, in: shard, at: index)
+            try discardElements(of: stored, shard, family, at: index, &context)
+        }
         try setKey(key, record, of: shard, in: family, at: index, &context)
     }
 
@@ -102,11 +108,14 @@ extension GroupMachine {
         _ key: [UInt8], _ record: KeyRecord?, of shard: ShardID, in family: FamilyID, at index: LogIndex,
         _ context: inout ApplyContext
     ) throws(EngineError) {
+        try key.withUnsafeBufferPointer { (key) throws(EngineError) in
+            try sample(UnsafeRawBufferPointer(key), exists: record != nil, shard, family, at: index, &context)
+        }
         guard let record else { return try setRow(shard, family, KeyRows.userKey(key), nil, at: index, in: &context) }
         try putRow(
             shard, family, KeyRows.user, key: { $0.bytes += key },
             value: {
-                KeyRows.appendHead(end: record.end, version: record.version, to: &$0.bytes)
+                KeyRows.appendHead(end: record.end, version: record.version, type: record.type, to: &$0.bytes)
                 $0.bytes += record.value
             }, at: index, in: &context)
     }
@@ -139,7 +148,8 @@ extension GroupMachine {
         let rows = try context.scan(
             family, lower: lower, upper: [KeyRows.user + 1], limit: Self.keysEndedAtOnce, reading: .keys)
         // How much is deleted hangs on it: rows say it, which all replicas have, and not `hasEnds`.
-        let isLookedUp = try hasEndRow(family, in: context) || shards[shard]?.tracking != nil
+        let hasElements: Bool = try mayHoldCollections(shard, family, in: context)
+        let isLookedUp = try hasEndRow(family, in: context) || shards[shard]?.tracking != nil || hasElements
         var bytes = 0
         for row in rows {
             if plant == .notesNoClears {
@@ -192,7 +202,8 @@ extension GroupMachine {
                 continue
             }
             recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
-            try setRow(shard, family, key, nil, at: index, in: &context)
+            try discardElements(of: record, shard, family, at: index, &context)
+            try setKey(Array(key.dropFirst()), nil, of: shard, in: family, at: index, &context)
         }
     }
 }

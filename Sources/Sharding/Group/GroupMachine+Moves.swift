@@ -81,7 +81,9 @@ extension GroupMachine {
         before?.withUnsafeBytes { tracking.hashes.count(key, $0, isThere: false) }
         if let value { tracking.hashes.count(key, value, isThere: true) }
         // What batches make of the rows of sessions is not the same on all replicas.
-        if key.first == KeyRows.user { tracking.bytes += UInt64(key.count + (value?.count ?? 0)) }
+        if key.first == KeyRows.user || key.first == KeyRows.element {
+            tracking.bytes += UInt64(key.count + (value?.count ?? 0))
+        }
         setTracking(shard, tracking)
         return true
     }

@@ -48,6 +48,8 @@ public struct GroupMachine: StateMachine {
     private var tracked: Set<ShardID> = []
     /// Whether a shard has keys that end, as far as it was looked at: if it has none, a put needn't look what it replaces.
     var hasEnds: [ShardID: Bool] = [:]
+    /// Caches whether a shard has the row `KeyRows.lastCollection`.
+    var hasCollections: [ShardID: Bool] = [:]
     /// The entry that is applied gives its keys versions.
     private(set) var isVersioned = false
     /// The bounds that the current entry carries.
@@ -155,12 +157,15 @@ public struct GroupMachine: StateMachine {
             if batch.first.form == .transaction, let error = batch.first.validationError {
                 return .refused(.invalid(error))
             }
-            return try write(to: batch.first.key, stamp, at: entry.index, in: &context) {
+            var session: PlainStamp? = stamp.map(PlainStamp.init)
+            session?.keepsLargeResults = batch.count > 1 || batch.first.traits.contains(.typed)
+            return try write(to: batch.first.key, session, at: entry.index, in: &context) {
                 (machine, place, context) throws(EngineError) in
-                try machine.execute(batch, in: stamp, at: place, &context)
+                try machine.execute(batch, at: place, &context)
             }
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
+            var garbage: GarbageBudget = GarbageBudget()
             let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
             try trimPadding(in: served, at: entry.index, &context)
             // Another one comes first each time, so that none takes all there is.
@@ -169,6 +174,7 @@ public struct GroupMachine: StateMachine {
                 let now = time(of: shard, in: context)
                 try evictExpired(shard, now: now, at: entry.index, in: &context)
                 try removeEnded(shard, now: now, limit: &keysLeft, at: entry.index, in: &context)
+                try removeGarbage(shard, within: &garbage, at: entry.index, &context)
             }
             return .stepped
         case .closeSession(let shard, let token): return try closeSession(shard, token, at: entry.index, in: &context)
@@ -322,11 +328,11 @@ public struct GroupMachine: StateMachine {
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal>
 
     private mutating func write(
-        to key: [UInt8], _ stamp: SessionStamp?, at index: LogIndex, in context: inout ApplyContext,
+        to key: [UInt8], _ stamp: PlainStamp?, at index: LogIndex, in context: inout ApplyContext,
         _ execute: Execution
     ) throws(EngineError) -> GroupReply {
         try key.withUnsafeBufferPointer { (key) throws(EngineError) in
-            try write(to: key, stamp.map(PlainStamp.init), at: index, in: &context, execute)
+            try write(to: key, stamp, at: index, in: &context, execute)
         }
     }
 
@@ -343,7 +349,7 @@ public struct GroupMachine: StateMachine {
         return switch result {
         case .success(.key(let reply)): .key(reply)
         case .success(.transacted(let outcome)): .transacted(outcome)
-        case .success(.forgotten): .forgotten
+        case .success(.forgotten), .success(.spilled): .forgotten
         case .failure(let refusal): .refused(refusal)
         }
     }
@@ -363,7 +369,9 @@ public struct GroupMachine: StateMachine {
         }
         // The row is changed where it lies: with many writes under way a copy costs more than all the rest.
         var isChanged = isNew
+        let spilled: [UInt64] = sessions.values[place].spilled
         switch sessions.values[place].admit(stamp) {
+        case .answered(.spilled): return .success(try spilledResult(token, stamp.sequence, at: target, context))
         case .answered(let answer): return .success(answer)
         case .forgotten:
             return .failure(
@@ -379,13 +387,25 @@ public struct GroupMachine: StateMachine {
             stamp.sequence >= lowest,
             "write \(stamp.sequence) of a session of shard \(shard) is executed, and answers below \(lowest) are forgotten"
         )
+        for sequence in spilled where sequence < lowest {
+            try setRow(shard, target.family, token.resultRow(sequence), nil, at: index, in: &context)
+        }
         let result = try execute(&self, target, &context)
         // The row is kept after a refusal too: a session that is counted has one.
         if case .success(let answer) = result, !(plant == .forgetsDeletes && answer.isOfDelete) {
             invariant(
                 sessions.keys[place] == sessionKey,
                 "entry \(index) has lost its session of shard \(shard) while it was executed")
-            sessions.values[place].record(answer, for: stamp.sequence)
+            if stamp.keepsLargeResults, case .transacted(let outcome) = answer,
+                !sessions.values[place].keepsInline(outcome)
+            {
+                try setRow(
+                    shard, target.family, token.resultRow(stamp.sequence), ByteWriter.bytes(outcome.encode), at: index,
+                    in: &context)
+                sessions.values[place].record(.spilled, for: stamp.sequence)
+            } else {
+                sessions.values[place].record(answer, for: stamp.sequence)
+            }
             isChanged = true
         }
         // What hasn't changed was changed last by an earlier entry, in whichever batch that was.
@@ -396,11 +416,6 @@ public struct GroupMachine: StateMachine {
     }
 
     // MARK: - Sessions
-
-    /// The size of the row of a session that has just admitted a write.
-    func rowBytes(of stamp: SessionStamp, in shard: ShardID) -> Int {
-        SessionToken(stamp.token).flatMap { sessions[SessionKey(shard: shard, token: $0)] }?.encoded.count ?? 0
-    }
 
     /// Where the session's row lies; a new one at first sight, while its end is ahead of log time. A row goes only once
     /// its end has passed, so a session that is missing and not over was never here.
@@ -504,6 +519,7 @@ public struct GroupMachine: StateMachine {
             let end = sessions[key]?.end ?? entry.end
             invariant(end <= now || plant != nil, "a session of shard \(shard) ends at \(end), and log time is \(now)")
             try setRow(shard, family, SessionEndRow.key(entry.end, entry.token), nil, at: index, in: &context)
+            try removeResults(of: try row(key, family: family, in: context), token, shard, family, at: index, &context)
             // A row that no batch has written yet goes as one that was written: a copy may have it from another replica.
             try flush(key, in: &context)
             try setRow(shard, family, [ShardRows.session] + entry.token, nil, at: index, in: &context)
@@ -537,6 +553,7 @@ public struct GroupMachine: StateMachine {
             dirtySessions[key] = nil
             return .stepped
         }
+        try removeResults(of: row, known, shard, family, at: index, &context)
         row.isClosed = true
         row.answers = []
         row.end = min(row.end, time(of: shard, in: context).addingClamped(SessionLimits.closedLifetime))
@@ -562,6 +579,7 @@ public struct GroupMachine: StateMachine {
     mutating func forgetSessions(of shard: ShardID) {
         indexes[shard] = nil
         hasEnds[shard] = nil
+        hasCollections[shard] = nil
         sessions = sessions.filter { $0.key.shard != shard }
         dirtySessions = dirtySessions.filter { $0.key.shard != shard }
     }

@@ -56,6 +56,14 @@ extension GroupReader {
         return .done(outcome)
     }
 
+    /// The rows of a served shard, for scripts to run on.
+    package func speculativeRows(of shard: ShardID, at time: GroupTime?) throws(EngineError) -> Result<
+        BufferedRows, KeyRefusal
+    > {
+        let now: Milliseconds = max(try self.time(of: shard), try self.time(of: shard, at: time))
+        return try serving(shard).map { BufferedRows(over: SnapshotRows(self, shard, $0), time: now) }
+    }
+
     private struct ReadTimes {
         /// The shard's log time, or 0 if no key has an expiry.
         var now: Milliseconds = 0
@@ -78,6 +86,9 @@ extension GroupReader {
             }
             let now: Milliseconds = record?.end == nil ? 0 : try time(of: shard)
             record = record?.unlessOver(at: now)
+            if transaction.isStrict, let type = record?.type, type != .string {
+                return .failure(.invalid(type.nativeError))
+            }
             results.append(record?.answer ?? .absent)
             return .success(ReadTimes(now: now, nextExpiry: record?.end))
         }
@@ -101,14 +112,11 @@ private final class SnapshotRows: RowSource {
     func row(_ key: [UInt8]) throws -> [UInt8]? { try family.flatMap { try reader.view.get($0, key: key) } }
     func time() throws -> UInt64 { try reader.time(of: shard) }
 
-    func rowKeys(from lower: [UInt8], to upper: [UInt8], limit: Int) throws -> [[UInt8]] {
-        guard let family else { return [] }
-        var keys: [[UInt8]] = []
-        try reader.view.scan(family, lower: lower, upper: upper, reading: .keys) { key, _ in
-            keys.append(Array(key))
-            return keys.count < limit
-        }
-        return keys
+    func rows(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
+        guard let family else { return { nil } }
+        let cursor: any Cursor = try reader.view.cursor(
+            family, lower: lower, upper: upper, reverse: reverse, reading: keysOnly ? .keys : .pairs)
+        return { try cursor.next { (Array($0), Array($1)) } }
     }
 }
 

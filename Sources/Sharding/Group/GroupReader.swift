@@ -222,7 +222,9 @@ public struct GroupReader {
                     more = true
                     return
                 }
-                let record = keysOnly ? [] : KeyRows.value(ofRecord: Array(value))
+                let record =
+                    keysOnly || KeyRows.type(ofFlags: value.first) != .string
+                    ? [] : KeyRows.value(ofRecord: Array(value))
                 pairs.append(KvPair(key: Array(key.dropFirst()), value: record))
                 if withExpiry, !keysOnly { pairs[pairs.count - 1].expiry = KeyRows.end(ofRecord: value) ?? .max }
                 bytes += key.count + record.count
@@ -385,7 +387,8 @@ public struct GroupReader {
             now = try time(of: shard)
         }
         if let end = try firstSessionEnd(shard), end <= now { return true }
-        guard let family = try family(shard), let end = try firstKeyEnd(in: family, after: 0) else { return false }
-        return end <= now
+        guard let family = try family(shard) else { return false }
+        if let end = try firstKeyEnd(in: family, after: 0), end <= now { return true }
+        return try hasGarbage(in: family)
     }
 }

@@ -65,7 +65,7 @@ extension GroupMachine {
                 unpadded.append(expiry)
             }
         }
-        for command in transaction.commands {
+        for command in transaction.flattenedCommands {
             if case .until(let expiry)? = command.expiry { unpadded.append(expiry) }
             guard case .lasts(let ttl)? = command.expiry else { continue }
             let expiry: Milliseconds = place.now.addingClamped(ttl)

@@ -9,6 +9,8 @@ package struct PlainStamp: Equatable {
     let sequence: UInt64
     let lowestUnanswered: UInt64
     let origin: UInt32
+    /// A result that does not fit into the session's row gets a row of its own.
+    var keepsLargeResults: Bool = false
 }
 
 extension PlainStamp {

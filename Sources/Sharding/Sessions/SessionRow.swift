@@ -9,10 +9,17 @@ public enum SessionAnswer: Sendable, Equatable {
     indirect case transacted(KvOutcome)
     /// What a transaction has answered was too long to be kept.
     case forgotten
+    /// The result is in a `ShardRows.result` row.
+    case spilled
 
     var isOfDelete: Bool { if case .key(.deleted) = self { true } else { false } }
     /// It may take more than `KeyReply.encodedBytesMax`.
-    fileprivate var isLong: Bool { if case .transacted = self { true } else { false } }
+    fileprivate var isLong: Bool {
+        switch self {
+        case .transacted, .spilled: true
+        case .key, .forgotten: false
+        }
+    }
 
     /// What is kept of it where a row has room for so many bytes. That it was executed always finds room.
     fileprivate func remembered(in room: Int) -> SessionAnswer {
@@ -35,6 +42,7 @@ public enum SessionAnswer: Sendable, Equatable {
             writer.byte(6)
             outcome.encode(to: &writer)
         case .forgotten: writer.byte(7)
+        case .spilled: writer.byte(8)
         }
     }
 
@@ -43,6 +51,7 @@ public enum SessionAnswer: Sendable, Equatable {
         switch code {
         case 6: self = .transacted(try KvOutcome(from: &reader))
         case 7: self = .forgotten
+        case 8: self = .spilled
         default:
             guard let reply = try KeyReply(code: code, from: &reader) else { throw CodingError("session row") }
             self = .key(reply)
@@ -82,6 +91,11 @@ public struct SessionRow: Sendable, Equatable {
             if answer.sequence < sequence { return nil }
         }
         return nil
+    }
+
+    /// The sequence numbers whose results have rows of their own.
+    var spilled: [UInt64] {
+        hasLongAnswers ? answers.compactMap { if case .spilled = $0.reply { $0.sequence } else { nil } } : []
     }
 
     /// What is to become of a write.

@@ -6,4 +6,6 @@ public enum ShardRows {
     public static let session: UInt8 = 0x01
     /// End (8 bytes, big-endian), token -> `SessionEndRow`: which sessions end first, and whose they are.
     public static let sessionEnd: UInt8 = 0x02
+    /// Token, sequence number (8 bytes, big-endian) -> a result that is too large for the `SessionRow`.
+    public static let result: UInt8 = 0x09
 }

@@ -117,7 +117,7 @@ public struct Command: Sendable {
 
     static let all: [String: Command] = {
         var found: [String: Command] = [:]
-        for command in strings + numbers + lifetimes + keysAlone + connections + servers + pubSub {
+        for command in [strings, numbers, lifetimes, keysAlone, connections, servers, pubSub, collections].joined() {
             found[command.name] = command
         }
         return found

@@ -60,11 +60,8 @@ extension Command {
     ) -> Command {
         Command(name, 2, .one, read, group: "generic", summary) { words throws(CommandError) in
             .take([GetString(try words.next())]) { answers, now in
-                switch answers.first {
-                case .value(_, let end?, _): .integer(Int64(clamping: time(end, now)))
-                case .value: .integer(-1)
-                default: .integer(-2)
-                }
+                guard let header = answers.first?.header else { return .integer(-2) }
+                return .integer(header.expiry.map { Int64(clamping: time($0, now)) } ?? -1)
             }
         }
     }
@@ -82,7 +79,7 @@ extension Command {
             .scattering,
         Command("type", 2, .one, read, group: "generic", "The type of a key's value.") { words throws(CommandError) in
             .take([GetString(try words.next())]) { answers, _ in
-                if case .value = answers.first { .text("string") } else { .text("none") }
+                .text(answers.first?.header?.type.name ?? "none")
             }
         },
         Command("rename", 3, .two, ["write"], group: "generic", "Renames a key.") {
@@ -105,7 +102,12 @@ extension Command {
                 "Returns the encoding that Redis would use."
             ) { words throws(CommandError) in
                 .take([GetString(try words.next())]) { answers, _ in
-                    guard case .value(let value, _, _) = answers.first else { return .null }
+                    guard case .value(let value, _, _) = answers.first else {
+                        let encodings: [ValueType: String] = [
+                            .list: "quicklist", .sortedSet: "skiplist", .stream: "stream",
+                        ]
+                        return answers.first?.header.map { .string(encodings[$0.type] ?? "hashtable") } ?? .null
+                    }
                     return .string(value.count <= 44 ? Arguments.integer(value) == nil ? "embstr" : "int" : "raw")
                 }
             }

@@ -1,3 +1,5 @@
+internal import FlotillaDataModel
+
 extension Command {
     private static let flags: [String] = ["pubsub", "loading", "stale"]
 

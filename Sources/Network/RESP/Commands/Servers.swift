@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import Keyspace
 
 extension Command {

@@ -15,7 +15,7 @@ extension Command {
         switch answer {
         case .value(let value, _, _): .bytes(value)
         case .refused(let obstacle): refusal(obstacle)
-        default: .null
+        default: answer?.isWrongType == true ? .wrongType : .null
         }
     }
 
@@ -35,13 +35,14 @@ extension Command {
         case .length(let length): .integer(length)
         case .done(let isDone): .flag(isDone)
         case .refused(let obstacle): refusal(obstacle)
-        default: .integer(0)
+        default: answers.first?.isWrongType == true ? .wrongType : .integer(0)
         }
     }
 
     /// `OK`, or nothing if a condition doesn't hold.
     static let okOrNull: Reading = { answers, _ in
         if case .refused(let obstacle) = answers.last { return refusal(obstacle) }
+        if answers.last?.isWrongType == true { return .wrongType }
         return answers.last?.cameAbout == true ? .ok : .null
     }
 
@@ -51,7 +52,7 @@ extension Command {
             answers.count { answer in
                 switch answer {
                 case .value, .done(true): true
-                default: false
+                default: answer.isWrongType
                 }
             })
     }
@@ -74,15 +75,17 @@ extension Command {
         },
         Command("getset", 3, .one, write, "Sets a key and returns its old value.") { words throws(CommandError) in
             let key = try words.next()
-            return .take([GetString(key), SetString(key, value: try words.next())], afterReading)
+            return .take([GetBeforeWrite(key), SetString(key, value: try words.next())], afterReading)
         },
         Command("getdel", 2, .one, write, "Deletes a key and returns its value.") { words throws(CommandError) in
             let key = try words.next()
-            return .take([GetString(key), DeleteKey(key)], value)
+            return .take([GetBeforeWrite(key), DeleteKey(key)], value)
         },
         Command("getex", -2, .one, write, "Returns a value and changes its TTL.", make: getAndLimit),
         Command("mget", -2, .all, read, "The values of several keys.") { words throws(CommandError) in
-            .take(words.rest().map { GetString($0) }) { answers, _ in .array(answers.map { value($0) }) }
+            .take(words.rest().map { GetString($0) }) { answers, _ in
+                .array(answers.map { $0.isWrongType ? .null : value($0) })
+            }
         }.scattering,
         Command("mset", -3, .pairs, slowWrite, "Sets several keys at once.") { words throws(CommandError) in
             .take(try pairs(&words, "mset", if: .always), okOrNull)
@@ -100,6 +103,7 @@ extension Command {
         },
         Command("strlen", 2, .one, read, "Returns a value's length in bytes.") { words throws(CommandError) in
             .take([GetString(try words.next())]) { answers, _ in
+                if answers.first?.isWrongType == true { return .wrongType }
                 guard case .value(let value, _, _) = answers.first else { return .integer(0) }
                 return .integer(value.count)
             }
@@ -181,7 +185,7 @@ extension Command {
         var lifetime = keepsLifetime ? KeyLifetime.kept : .endless
         if let end { lifetime = try self.lifetime(end.option, end.number, "set") }
         let write = SetString(key, value: new, if: condition, lifetime)
-        return answersOld ? .take([GetString(key), write], afterReading) : .take([write], okOrNull)
+        return answersOld ? .take([GetBeforeWrite(key), write], afterReading) : .take([write], okOrNull)
     }
 
     private static func isEnd(_ option: String) -> Bool { ["EX", "PX", "EXAT", "PXAT"].contains(option) }
@@ -232,11 +236,11 @@ extension Command {
         } catch {
             // Redis looks for the key first.
             return .take([GetString(key)]) { answers, _ in
-                if case .value = answers.first { .error(error.text) } else { .null }
+                if case .value = answers.first { .error(error.text) } else { value(answers.first) }
             }
         }
         // One that is there for ever already isn't written to: somebody may watch it.
-        return .take([GetString(key), ExpireKey(key, found, if: option == "PERSIST" ? .hasEnd : [])], value)
+        return .take([GetBeforeWrite(key), ExpireKey(key, found, if: option == "PERSIST" ? .hasEnd : [])], value)
     }
 
     private static func pairs(
@@ -261,6 +265,7 @@ extension Command {
     private static func range(_ words: inout Arguments) throws(CommandError) -> Request {
         let (key, first, last) = (try words.next(), try words.integer(), try words.integer())
         return .take([GetString(key)]) { answers, _ in
+            if answers.first?.isWrongType == true { return .wrongType }
             guard case .value(let value, _, _) = answers.first else { return .bytes([]) }
             let count = Int64(value.count)
             if first < 0, last < 0, first > last { return .bytes([]) }

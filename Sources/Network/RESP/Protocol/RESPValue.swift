@@ -1,3 +1,5 @@
+internal import FlotillaDataModel
+
 /// An answer to a client of Redis.
 public enum RESPValue: Sendable, Equatable {
     case text(String)
@@ -15,6 +17,12 @@ public enum RESPValue: Sendable, Equatable {
     case map([RESPValue])
     /// Lines for people.
     case lines(String)
+    case double(Double)
+    case boolean(Bool)
+    /// Alternating members and values: flat in RESP2, and an array of pairs in RESP3.
+    case pairs([RESPValue])
+    /// Alternating keys and values: an array of pairs in RESP2, and a map in RESP3.
+    case nestedMap([RESPValue])
     /// Consecutive pub/sub frames.
     case push([[RESPValue]])
 
@@ -44,6 +52,9 @@ public enum RESPValue: Sendable, Equatable {
         case .map(let values):
             Self.line(version < 3 ? "*" : "%", "\(version < 3 ? values.count : values.count / 2)", to: &bytes)
             for value in values { value.encode(to: &bytes, version: version) }
+        case .double(let number) where version >= 3: Self.line(",", number.replyText, to: &bytes)
+        case .boolean(let value) where version >= 3: Self.line("#", value ? "t" : "f", to: &bytes)
+        case .double, .boolean, .pairs, .nestedMap: shaped(for: version).encode(to: &bytes, version: version)
         case .push(let frames):
             for values in frames {
                 Self.line(version < 3 ? "*" : ">", "\(values.count)", to: &bytes)
@@ -86,10 +97,11 @@ public enum RESPValue: Sendable, Equatable {
     public var payloadBytes: Int {
         switch self {
         case .text(let text), .error(let text), .lines(let text): text.utf8.count + 16
-        case .integer, .null, .nullArray: 16
+        case .integer, .null, .nullArray, .double, .boolean: 16
         case .bytes(let value): value.count + 16
         case .push(let frames): frames.joined().reduce(16) { $0 + $1.payloadBytes }
-        case .array(let values), .set(let values), .map(let values): values.reduce(16) { $0 + $1.payloadBytes }
+        case .array(let values), .set(let values), .map(let values), .pairs(let values), .nestedMap(let values):
+            values.reduce(16) { $0 + $1.payloadBytes }
         }
     }
 }

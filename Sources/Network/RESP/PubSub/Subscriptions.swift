@@ -1,4 +1,5 @@
 internal import FlotillaAuth
+internal import FlotillaDataModel
 
 /// The subscriptions of one connection.
 package struct Subscriptions: Sendable {

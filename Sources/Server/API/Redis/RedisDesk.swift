@@ -2,6 +2,7 @@ internal import Bytes
 internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaDataModel
 internal import FlotillaRESP
 internal import FlotillaSharding
 internal import FlotillaTelemetry

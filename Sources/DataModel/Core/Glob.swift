@@ -3,7 +3,7 @@ public struct Glob: Sendable {
     private let pattern: [UInt8]
 
     /// Of longer ones nobody has keys that match no shorter one, and each key would take long.
-    static let bytesMax = 1_024
+    package static let bytesMax = 1_024
 
     public init(_ pattern: [UInt8]) {
         var short: [UInt8] = []

@@ -1,0 +1,123 @@
+internal import Bytes
+internal import Keyspace
+
+/// The element rows of all collections, as one transaction sees them. Writes are buffered.
+///
+/// The accounting decides refusals, so it is part of the log format.
+final class ElementRows {
+    private static let rowOverhead: Int = 32
+    /// Writes delay the whole group, while a read occupies only one reader thread.
+    private static let loggedWorkMax: Int = 128 << 20
+    private static let readWorkMax: Int = 1 << 30
+    private static let retainedMax: Int = 2 * Limits.transactionBytesMax
+    /// A deleted collection with more rows is removed in the background.
+    private static let inlineRowsMax: Int = 32
+    private static let inlineCollectionsMax: Int = 64
+
+    private let source: any RowSource
+    private let workMax: Int
+    private var writes: RowMap<[UInt8]?> = RowMap()
+    private var created: [[UInt8]] = []
+    private var emptied: Set<[UInt8]> = []
+    /// Bytes read and written.
+    private(set) var work: Int = 0
+    private var retained: Int = 0
+
+    init(_ source: any RowSource, isLogged: Bool) {
+        self.source = source
+        workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
+    }
+
+    func charge(_ bytes: Int) throws {
+        work += bytes + Self.rowOverhead
+        guard work > workMax else { return }
+        throw CommandRefusal(
+            message: "the command would scan more than the limit of \(workMax) bytes; use a smaller range")
+    }
+
+    /// Accounts for an element that stays in memory.
+    func retain(_ bytes: Int) throws {
+        retained += bytes + 2 * Self.rowOverhead
+        guard retained > Self.retainedMax else { return }
+        throw CommandRefusal(
+            message:
+                "the command would load or write more than the limit of \(Self.retainedMax) bytes; use a smaller range")
+    }
+
+    func get(_ key: [UInt8]) throws -> [UInt8]? {
+        let value: [UInt8]? = if let written = writes[key] { written } else { try source.row(key) }
+        try charge(key.count + (value?.count ?? 0))
+        return value
+    }
+
+    func set(_ key: [UInt8], _ value: [UInt8]?) throws {
+        try charge(key.count + (value?.count ?? 0))
+        try retain(key.count + (value?.count ?? 0))
+        writes.set(key, value)
+    }
+
+    func scan(from lower: [UInt8], to upper: [UInt8], reverse: Bool = false) throws -> RowScan {
+        try charge(8 * Self.rowOverhead)
+        let next: RowScan = try merged(from: lower, to: upper, reverse: reverse, keysOnly: false)
+        return {
+            guard let row = try next() else { return nil }
+            try self.charge(row.key.count + row.value.count)
+            return row
+        }
+    }
+
+    private func merged(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
+        let stored: RowScan = try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
+        return overlay(writes.keys(from: lower, to: upper), on: stored, reverse: reverse) { self.writes[$0] ?? nil }
+    }
+
+    // MARK: - Collection lifecycle
+
+    /// Returns an element prefix that the shard has never used.
+    func allocate() throws -> [UInt8] {
+        let id: [UInt8] = bigEndianBytes((try get([KeyRows.lastCollection])?.leadingNumber ?? 0) &+ 1)
+        try set([KeyRows.lastCollection], id)
+        created.append([KeyRows.element] + id)
+        return [KeyRows.element] + id
+    }
+
+    /// Returns the copy's prefix.
+    func copyCollection(at prefix: [UInt8]) throws -> [UInt8] {
+        let copy: [UInt8] = try allocate()
+        let next: RowScan = try scan(from: prefix, to: successor(ofPrefix: prefix) ?? prefix)
+        while let row = try next() { try set(copy + row.key.dropFirst(prefix.count), row.value) }
+        return copy
+    }
+
+    /// The collection has no rows left.
+    func markEmpty(_ prefix: [UInt8]) { emptied.insert(prefix) }
+
+    /// Schedules the removal of all rows with a prefix, which must not be used again.
+    func discard(_ prefix: [UInt8]) { writes.set(KeyRows.key(KeyRows.garbage, prefix), prefix) }
+
+    /// Discards the created and replaced collections that are not `live`, and returns all writes.
+    func finish(replaced: [[UInt8]], live: () -> Set<[UInt8]>) throws -> [(key: [UInt8], value: [UInt8]?)] {
+        if !replaced.isEmpty || !created.isEmpty {
+            let kept: Set<[UInt8]> = live().union(emptied)
+            for (index, prefix) in (replaced + created).filter({ !kept.contains($0) }).enumerated() {
+                if index < Self.inlineCollectionsMax, let keys = try fewKeys(at: prefix) {
+                    for key in keys { writes.set(key, nil) }
+                } else {
+                    discard(prefix)
+                }
+            }
+        }
+        return writes.keys.map { ($0, writes[$0] ?? nil) }
+    }
+
+    private func fewKeys(at prefix: [UInt8]) throws -> [[UInt8]]? {
+        let next: RowScan = try merged(
+            from: prefix, to: successor(ofPrefix: prefix) ?? prefix, reverse: false, keysOnly: true)
+        var keys: [[UInt8]] = []
+        while let row = try next() {
+            guard keys.count < Self.inlineRowsMax else { return nil }
+            keys.append(row.key)
+        }
+        return keys
+    }
+}

@@ -1,0 +1,91 @@
+internal import Bytes
+public import Keyspace
+
+/// Executes the commands of one script on speculative rows, and records them as `ScriptEffects`.
+public final class ScriptRecorder {
+    static let commandsMax: Int = 100_000
+    /// A TTL that an earlier script of the round has set counts from its log entry, which comes a little later.
+    private static let expirySlack: UInt64 = 1_000
+
+    private let source: BufferedRows
+    private var rows: RowView
+    private var steps: [ScriptEffects.Step] = []
+    private var (commandCount, loggedBytes, resultBytes): (Int, Int, Int) = (0, 0, 0)
+
+    /// The time at which the script runs, in Unix milliseconds.
+    public var now: UInt64 { source.now }
+
+    private init(_ source: BufferedRows) {
+        self.source = source
+        rows = RowView(source, version: 0, isBuffered: true, isLogged: true)
+    }
+
+    /// Replaces a transaction's scripts by their effects. `rows` receives its writes, for the next script to see.
+    ///
+    /// - Parameter run: returns the script's reply. If it throws a `CommandRefusal`, the script has no effects.
+    public static func resolve(
+        _ transaction: Transaction, on rows: BufferedRows, run: (ScriptCall, ScriptRecorder) throws -> Reply
+    ) throws -> Transaction {
+        var commands: [any KeyCommand] = transaction.commands
+        var start: Int = 0
+        for index in commands.indices where commands[index].traits.contains(.script) {
+            guard let call = commands[index] as? ScriptCall else { continue }
+            if start < index {
+                let execution: Execution = try Transaction(Array(commands[start..<index])).execute(
+                    on: rows, version: 0, isLogged: true)
+                rows.store(execution.keys, execution.rows)
+            }
+            let recorder: ScriptRecorder = ScriptRecorder(rows)
+            do {
+                commands[index] = try recorder.finish(call.key, try run(call, recorder))
+            } catch let refusal as CommandRefusal {
+                // It is still logged, because a retry in a session must get the result of an earlier attempt.
+                commands[index] = try ScriptRecorder(rows).finish(
+                    call.key, .error("ERR \(refusal.message); the script changed nothing"))
+            }
+            start = index + 1
+        }
+        return transaction.replacingCommands(commands)
+    }
+
+    /// - Parameter revealsExpiry: the script sees the expiry time in the first result.
+    public func execute(_ issued: [any KeyCommand], revealsExpiry: Bool) throws -> [KeyAnswer] {
+        let commands: [any KeyCommand] = issued.map { command in
+            guard command.traits.contains(.typed), let typed = command as? TypedCommand else { return command }
+            return typed.with(arguments: typed.arguments, time: now)
+        }
+        var results: [KeyAnswer] = []
+        _ = try Transaction(commands).run(on: &rows, into: &results, limitsResults: true)
+        let expiry: ClosedRange<UInt64>? =
+            revealsExpiry ? try acceptedExpiries(results.first?.header?.expiry, of: commands[0].key) : nil
+        let step: ScriptEffects.Step = ScriptEffects.Step(
+            commands: commands, digest: ScriptEffects.digest(of: results), expiry: expiry)
+        steps.append(step)
+        (commandCount, loggedBytes) = (commandCount + commands.count, loggedBytes + step.bytes)
+        resultBytes = results.reduce(resultBytes) { $0 + $1.payloadBytes }
+        try Self.check(commandCount, Self.commandsMax, "commands")
+        try Self.check(resultBytes, Limits.transactionBytesMax, "bytes of command results")
+        try Self.check(loggedBytes, 2 * Limits.valueBytesMax, "bytes in its log entry")
+        return results
+    }
+
+    private func acceptedExpiries(_ seen: UInt64?, of key: [UInt8]) throws -> ClosedRange<UInt64> {
+        guard let seen else { return 0...0 }
+        guard try source.row(KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:)) == seen else {
+            return 1...UInt64.max
+        }
+        return source.newExpiries.contains(seen) ? seen...seen.addingClamped(Self.expirySlack) : seen...seen
+    }
+
+    private func finish(_ key: [UInt8], _ reply: Reply) throws -> ScriptEffects {
+        let encoded: [UInt8] = ByteWriter.bytes(reply.encode)
+        try Self.check(encoded.count, Limits.transactionAnswersMax, "bytes in its reply")
+        try Self.check(loggedBytes + encoded.count, 2 * Limits.valueBytesMax, "bytes in its log entry")
+        source.store(rows.keys, try rows.finishElements())
+        return ScriptEffects(key: key, steps: steps, reply: encoded)
+    }
+
+    private static func check(_ value: Int, _ limit: Int, _ unit: String) throws {
+        if value > limit { throw CommandRefusal(message: "the script exceeded the limit of \(limit) \(unit)") }
+    }
+}

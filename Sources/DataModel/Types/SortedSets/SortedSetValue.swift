@@ -1,0 +1,208 @@
+internal import Bytes
+
+struct ScoredMember: Comparable {
+    let member: [UInt8]
+    let score: Double
+
+    var replies: [Reply] { [.bytes(member), .double(score)] }
+
+    static func < (left: ScoredMember, right: ScoredMember) -> Bool {
+        left.score != right.score ? left.score < right.score : left.member.lexicographicallyPrecedes(right.member)
+    }
+
+    static func reply(_ members: [ScoredMember], withScores: Bool) -> Reply {
+        withScores ? .list(.pairs, members.flatMap { $0.replies }) : .strings(members.map { $0.member })
+    }
+}
+
+extension Double {
+    /// Eight bytes that sort like the number. Both zeros have the same encoding.
+    var sortable: [UInt8] { bigEndianBytes(self < 0 ? ~bitPattern : bitPattern | 1 << 63) }
+
+    init(sortable bytes: some Collection<UInt8>) {
+        let bits: UInt64 = bytes.leadingNumber
+        self.init(bitPattern: bits >> 63 == 1 ? bits ^ 1 << 63 : ~bits)
+    }
+}
+
+/// A member's payload is its score. The score index has the rows "s", score, member -> nothing.
+///
+/// A long member is cut in the index key and followed by its digest; the row's value holds the rest. Rows with the same
+/// score and the same cut member are sorted in memory.
+final class SortedSetValue: MemberTable {
+    override class var type: ValueType { .sortedSet }
+
+    static let indexStart: [UInt8] = [UInt8(ascii: "s")]
+    static let indexEnd: [UInt8] = [UInt8(ascii: "s") + 1]
+    private static let inlineBytes: Int = 448
+    private static let boundBytes: Int = 25
+
+    /// Prefixes of the first and the last index key. They keep scans away from the tombstones of popped members.
+    private var lowest: [UInt8] = []
+    private var highest: [UInt8] = []
+    private var (hasLostLowest, hasLostHighest): (Bool, Bool) = (false, false)
+
+    override func decodeFields(from reader: inout ByteReader) throws {
+        (lowest, highest) = (try reader.blob(), try reader.blob())
+    }
+
+    override func encodeFields(to writer: inout ByteWriter) {
+        writer.blob(lowest)
+        writer.blob(highest)
+    }
+
+    override func prepareToSave() throws {
+        for reverse in [false, true] where exists && (reverse ? hasLostHighest : hasLostLowest) {
+            try visitIndex(from: Self.indexStart, to: Self.indexEnd, reverse: reverse) { key, _ in
+                if reverse {
+                    highest = Array(key.prefix(Self.boundBytes))
+                } else {
+                    lowest = Array(key.prefix(Self.boundBytes))
+                }
+                return false
+            }
+        }
+    }
+
+    override func reply(for payload: [UInt8]) -> Reply? { .double(Double(sortable: payload)) }
+
+    override func ordered(_ entries: [Entry]) -> [Entry] {
+        entries.sorted {
+            $0.payload != $1.payload
+                ? $0.payload.lexicographicallyPrecedes($1.payload) : $0.member.lexicographicallyPrecedes($1.member)
+        }
+    }
+
+    func score(of member: [UInt8]) throws -> Double? { try payload(of: member).map { Double(sortable: $0) } }
+
+    /// Replaces a member's score, where `nil` means absent.
+    @discardableResult
+    func updateScore(of member: [UInt8], _ change: (Double?) throws -> Double?) throws -> (old: Double?, new: Double?) {
+        var (old, new): (Double?, Double?) = (nil, nil)
+        try update(member) { payload in
+            old = payload.map { Double(sortable: $0) }
+            new = try change(old)
+            return new?.sortable
+        }
+        guard old != new else { return (old, new) }
+        let tail: [UInt8] = member.count > Self.inlineBytes ? digest(member) : []
+        if let old {
+            let key: [UInt8] = Self.indexPrefix(old, member) + tail
+            try setRow(key, nil)
+            hasLostLowest = hasLostLowest || key.starts(with: lowest)
+            hasLostHighest = hasLostHighest || key.starts(with: highest)
+        }
+        if let new {
+            let key: [UInt8] = Self.indexPrefix(new, member) + tail
+            try setRow(key, Array(member.dropFirst(Self.inlineBytes)))
+            if count == 1 || key.lexicographicallyPrecedes(lowest) { lowest = Array(key.prefix(Self.boundBytes)) }
+            if count == 1 || highest.lexicographicallyPrecedes(key) { highest = Array(key.prefix(Self.boundBytes)) }
+        }
+        return (old, new)
+    }
+
+    @discardableResult
+    override func remove(_ member: [UInt8]) throws -> Bool { try updateScore(of: member) { _ in nil }.old != nil }
+
+    static func store(_ members: [ScoredMember], at key: [UInt8], _ call: Call) throws -> Reply {
+        let target: SortedSetValue = try call.replace(key)
+        for entry in members { try target.updateScore(of: entry.member) { _ in entry.score } }
+        return .integer(members.count)
+    }
+
+    // MARK: - The score index
+
+    static func indexPrefix(_ score: Double, _ member: [UInt8] = []) -> [UInt8] {
+        var key: [UInt8] = []
+        key.reserveCapacity(9 + min(member.count, inlineBytes))
+        key += indexStart
+        key += score.sortable
+        key += member.prefix(inlineBytes)
+        return key
+    }
+
+    static func entry(_ key: ArraySlice<UInt8>, _ rest: [UInt8]) -> ScoredMember {
+        ScoredMember(
+            member: Array(key.dropFirst(9).prefix(inlineBytes)) + rest, score: Double(sortable: key.dropFirst()))
+    }
+
+    /// An index key after the member, and after all long members that are sorted together with it.
+    static func indexKey(after score: Double, _ member: [UInt8]) -> [UInt8] {
+        let prefix: [UInt8] = indexPrefix(score, member)
+        return member.count > inlineBytes ? successor(ofPrefix: prefix) ?? indexEnd : prefix + [0]
+    }
+
+    /// The score of all members, if they have the same one.
+    var commonScore: Double? {
+        exists && lowest.prefix(9) == highest.prefix(9) ? Double(sortable: lowest.dropFirst()) : nil
+    }
+
+    /// An estimate from the score range.
+    func isNearEnd(_ score: Double) -> Bool {
+        score > Double(sortable: lowest.dropFirst()) / 2 + Double(sortable: highest.dropFirst()) / 2
+    }
+
+    /// Whether a range of index keys includes all members.
+    func isCovered(from lower: [UInt8], to upper: [UInt8]) -> Bool {
+        !lowest.lexicographicallyPrecedes(lower) && !upper.lexicographicallyPrecedes(upperBound)
+    }
+
+    private var upperBound: [UInt8] { successor(ofPrefix: highest) ?? Self.indexEnd }
+
+    private func visitIndex(
+        from lower: [UInt8], to upper: [UInt8], reverse: Bool, _ body: (ArraySlice<UInt8>, [UInt8]) throws -> Bool
+    ) throws {
+        let end: [UInt8] = upperBound
+        try visitRows(
+            from: lower.lexicographicallyPrecedes(lowest) ? lowest : lower,
+            to: upper.lexicographicallyPrecedes(end) ? upper : end,
+            reverse: reverse, body)
+    }
+
+    /// Visits members in the order of scores and names until `body` returns false.
+    func visitSorted(
+        from lower: [UInt8] = indexStart, to upper: [UInt8] = indexEnd, reverse: Bool,
+        _ body: (ScoredMember) throws -> Bool
+    ) throws {
+        var ties: [ScoredMember] = []
+        var tiedKey: ArraySlice<UInt8> = []
+        func flush() throws -> Bool {
+            guard !ties.isEmpty else { return true }
+            let sorted: [ScoredMember] = exchange(&ties, with: []).sorted()
+            return try (reverse ? sorted.reversed() : sorted).allSatisfy(body)
+        }
+        try visitIndex(from: lower, to: upper, reverse: reverse) { key, rest in
+            let head: ArraySlice<UInt8> = key.prefix(9 + Self.inlineBytes)
+            if rest.isEmpty || head != tiedKey, try !flush() { return false }
+            let entry: ScoredMember = Self.entry(key, rest)
+            guard !rest.isEmpty else { return try body(entry) }
+            if !ties.isEmpty { try elements.retain(entry.member.count) }
+            ties.append(entry)
+            tiedKey = head
+            return true
+        }
+        _ = try flush()
+    }
+
+    /// Loads a range of ranks, scanning from the nearer end.
+    func load(ranks: Range<Int>, reverse: Bool) throws -> [ScoredMember] {
+        guard !ranks.isEmpty else { return [] }
+        let isMirrored: Bool = count - ranks.upperBound < ranks.lowerBound
+        var skipped: Int = isMirrored ? count - ranks.upperBound : ranks.lowerBound
+        var found: [ScoredMember] = []
+        try visitSorted(reverse: reverse != isMirrored) { entry in
+            skipped -= 1
+            guard skipped < 0 else { return true }
+            try elements.retain(entry.member.count)
+            found.append(entry)
+            return found.count < ranks.count
+        }
+        return isMirrored ? found.reversed() : found
+    }
+
+    func pop(_ wanted: Int, lowest: Bool) throws -> [ScoredMember] {
+        let popped: [ScoredMember] = try load(ranks: 0..<min(wanted, count), reverse: !lowest)
+        for entry in popped { try remove(entry.member) }
+        return popped
+    }
+}
