@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import Keyspace
 
 /// What one key is meant to do, or several that are changed together: the sequential specification that histories are held
@@ -58,6 +59,11 @@ struct KeyModel {
             return (value.map { [[]: Held(value: $0)] } ?? [:], .written(reply))
         case .transact(let transaction):
             let before = present.filter { !$0.value.isOver(at: time) }
+            if let command = transaction.typedCommand {
+                var contents: Contents = before
+                let reply: Reply = CollectionModel.execute(command, on: &contents)
+                return (contents, .transacted([KeyAnswer(reply)], time: time))
+            }
             for expected in transaction.guards {
                 guard
                     expected.condition.holds(of: before[expected.key])

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -98,6 +99,13 @@ struct ClusterModel {
         default: break
         }
         switch (command, reply) {
+        case (.execute(let batch, let stamp?), .transacted(let answered)):
+            guard let transaction = (batch.first.commands[0] as? TypedCommand).map({ KvTransaction($0) }) else {
+                return .nothing
+            }
+            return write(
+                transaction.steps, .transact(transaction), ClusterHistory.Stamp(stamp), reply,
+                ObservedOperation.outcome(answered), at: answered.time, entry.index, of: gid)
         case (.clear(let shard, let last), .cleared(let through)):
             return clear(shard, from: last, through: through, entry.index, gid)
         case (.adopt(let shard, _), .stepped): return adopt(shard, gid)

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -393,9 +394,9 @@ extension World {
         defer { view.close() }
         let reader = GroupReader(shell.layout, in: view)
         for name in subjects.flatMap(names) {
-            guard case .success(let found) = try reader.get(name, shardCount: knobs.shardCount) else { continue }
+            guard case .success(let found) = try reader.record(of: name, shardCount: knobs.shardCount) else { continue }
             let time = try reader.time(of: Slot.shard(of: name, shardCount: knobs.shardCount))
-            if found != model.value(of: name, at: time) {
+            if !found.matches(model.value(of: name, at: time)) {
                 try violate(
                     "\(String(decoding: name, as: UTF8.self)) has another value than the writes in the log of group \(group) make"
                 )

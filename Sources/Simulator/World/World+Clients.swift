@@ -30,7 +30,9 @@ extension World {
     /// Behind the keys by themselves comes one number for some that are changed together.
     var subjects: Range<Int> { 0..<knobs.keys + (options.scenario == nil ? 1 : 0) }
     private static let family = ["{t}a", "{t}b", "{t}c"].map { Array($0.utf8) }
-    func names(_ subject: Int) -> [[UInt8]] { subject < knobs.keys ? [Self.key(subject)] : Self.family }
+    func names(_ subject: Int) -> [[UInt8]] {
+        subject < knobs.keys ? [Self.key(subject)] : options.usesCollections ? Self.collectionKeys : Self.family
+    }
 
     /// Some keys end, and are only touched by transactions, which say by which time they go.
     func ends(_ key: Int) -> Bool { options.scenario == nil && (key % 3 == 2 || key >= knobs.keys) }
@@ -101,13 +103,13 @@ extension World {
         if chance(2) { try closeSessions(client) }
         if options.scenario == nil, chance(1) { flush() }
         guard client.operations.count < knobs.operationsMax else { return }
-        let key = Int.random(in: subjects, using: &random)
+        let key = options.usesCollections && chance(60) ? knobs.keys : Int.random(in: subjects, using: &random)
         let id = history.operations.count
         let value = Array("<\(id)>".utf8)
         let long = value + [UInt8](repeating: UInt8(ascii: "."), count: knobs.padding)
         let operation: ObservedOperation.Call
         switch key >= knobs.keys ? 101 : ends(key) ? 100 : UInt64.random(in: 0..<100, using: &random) {
-        case 101: operation = .transact(stepsOnFamily(value, client))
+        case 101: operation = .transact(options.usesCollections ? collectionCommand(id) : stepsOnFamily(value, client))
         case 100: operation = .steps(stepsOnKeyThatEnds(value))
         case 0..<40: operation = .get
         case 40..<58: operation = .write(.put(value: long))
@@ -119,8 +121,14 @@ extension World {
             operation = .steps(
                 chance(50) ? [.read, .append(value), .read] : [.set(value: value, if: .absent), .append(value), .read])
         }
+        try start(operation, on: key, client)
+    }
+
+    mutating func start(_ operation: ObservedOperation.Call, on key: Int, _ client: WorldClient) throws {
+        let id: Int = history.operations.count
         history.operations.append(
-            ClusterHistory.Operation(key: key, client: number, call: operation, began: takeNumber(), beganAt: now))
+            ClusterHistory.Operation(
+                key: key, client: client.number, call: operation, began: takeNumber(), beganAt: now))
         let kind: WorldClient.Operation.Kind =
             switch operation {
             case .get: .get(key: Self.key(key))
@@ -363,6 +371,11 @@ extension World {
                 }
             }
             try end(id, .transacted(answers, time: time, isCarriedOut: isCarriedOut))
+            if case .transact(let transaction) = operation.kind, let command = transaction.typedCommand,
+                let answer = answers.first
+            {
+                try collectionCommandEnded(command, answer, client)
+            }
         case .page, .sessions, .failed: try violate("operation #\(id) has the answer of another one")
         }
     }

@@ -198,7 +198,7 @@ extension World {
         case .write(let key, let operation, let stamp):
             wait(request, .propose(GroupCommand.write(key: key, operation, stamp).proposal), on: node)
         case .transact(let transaction, let stamp):
-            wait(request, .propose(GroupCommand.transact(transaction, stamp).proposal), on: node)
+            wait(request, .propose(GroupCommand.execute(transaction.batch, stamp).proposal), on: node)
         case .get, .scan, .closeSession, .listSessions: return
         }
     }
@@ -354,7 +354,7 @@ extension World {
     ) throws {
         let time: GroupTime? = nodes[node].shell?.driver.readTime(now: now)
         switch try reader.read(
-            CommandBatch(Transaction(transaction)), shardCount: count, mayWait: !isEnding, clock: { time })
+            transaction.batch, shardCount: count, mayWait: !isEnding, clock: { time })
         {
         case .refused(let refusal): refuse(request, refusal, node)
         case .needsNewerLogTime:

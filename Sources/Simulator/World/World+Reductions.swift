@@ -49,6 +49,10 @@ extension World.Options: RunOptions {
             healingTime = 12_000
             return true
         }
+        if scenario == "collections" {
+            usesCollections = true
+            return true
+        }
         guard let known = World.Scenario(rawValue: scenario) else { return false }
         use(known)
         return true

@@ -43,6 +43,8 @@ extension World {
         public var failed = 0
         public var unknown = 0
         public var followerReads: Int = 0
+        /// Blocking pops that returned an element.
+        public var blockingPops: Int = 0
         /// Requests that found too much waiting.
         public var busy = 0
         /// Writes that were executed.
@@ -85,6 +87,7 @@ extension World {
             failed += other.failed
             unknown += other.unknown
             followerReads += other.followerReads
+            blockingPops += other.blockingPops
             busy += other.busy
             executed += other.executed
             repeats += other.repeats
@@ -107,6 +110,7 @@ extension World {
                 + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
+                + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "")
         }
     }
 }

@@ -12,7 +12,9 @@ extension World {
     private static let requestTimeout: UInt64 = 1_000
 
     /// The version at which groups bootstrap. One seed in four stays at version 2, like a cluster that is never finalized.
-    var initialVersion: ClusterVersion { options.upgrades || options.seed % 4 == 0 ? .v2 : .newest }
+    var initialVersion: ClusterVersion {
+        options.upgrades || options.seed % 4 == 0 && !options.usesCollections ? .v2 : .newest
+    }
 
     func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {
         guard initialVersion > .v2 else { return }

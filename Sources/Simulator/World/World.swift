@@ -25,6 +25,8 @@ public struct World {
         public var scenario: Scenario?
         /// Adds a rolling upgrade to the usual faults.
         public var upgrades: Bool = false
+        /// Adds collection commands and blocking pops to the usual operations.
+        public var usesCollections: Bool = false
         /// Virtual milliseconds with faults.
         public var faultyTime: UInt64 = 12_000
         /// Virtual milliseconds in which everything must have converged afterwards.
@@ -105,6 +107,7 @@ public struct World {
     /// Nodes that were asked who leads, and have not answered.
     var surveys: [UInt64: Int] = [:]
     var history = ClusterHistory()
+    var blockedPops: [BlockedPop] = []
     /// Writes that clients have been told of, and no replica has written yet.
     var promised: [Int: ObservedOperation.Outcome] = [:]
     /// When somebody asked for an entry that deletes whatever a shard has.
