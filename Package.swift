@@ -379,9 +379,21 @@ if !coreOnly {
                 .product(name: "NIOHTTP1", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ], path: "Sources/Network/HTTP",
             swiftSettings: settings),
+        // Lua scripts: the sandbox and its resource limits.
+        .target(
+            name: "FlotillaCLua", path: "Sources/Scripting/CLua",
+            linkerSettings: ["lua5.1", "lua5.1-cjson", "lua5.1-bitop"].map { .linkedLibrary($0) }),
+        .target(
+            name: "FlotillaScripting",
+            dependencies: [
+                "Bytes", "FlotillaCLua", "FlotillaDataModel", "FlotillaRESP", "Keyspace",
+                .product(name: "Crypto", package: "swift-crypto"),
+            ],
+            path: "Sources/Scripting", exclude: ["CLua"], swiftSettings: settings),
         .target(
             name: "FlotillaServer",
             dependencies: [
+                "FlotillaScripting",
                 "FlotillaAuth", protobuf, .product(name: "Crypto", package: "swift-crypto"),
                 .product(name: "CryptoExtras", package: "swift-crypto"), "FlotillaDataModel",
                 "FlotillaTLS",

@@ -69,9 +69,14 @@ public final class ScriptRecorder {
         return results
     }
 
+    /// A key's expiry time before the script.
+    public func storedExpiry(of key: [UInt8]) throws -> UInt64? {
+        try source.row(KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:))
+    }
+
     private func acceptedExpiries(_ seen: UInt64?, of key: [UInt8]) throws -> ClosedRange<UInt64> {
         guard let seen else { return 0...0 }
-        guard try source.row(KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:)) == seen else {
+        guard try storedExpiry(of: key) == seen else {
             return 1...UInt64.max
         }
         return source.newExpiries.contains(seen) ? seen...seen.addingClamped(Self.expirySlack) : seen...seen

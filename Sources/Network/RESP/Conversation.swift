@@ -109,6 +109,7 @@ public struct Conversation: Sendable {
 
     public let id: Int64
     package var login: RedisLogin
+    package var scripts: (any ScriptStore)?
     package var subscriptions: Subscriptions = Subscriptions()
     /// Set by a command that belongs in the audit log. The connection clears it.
     package var auditEvent: AuditEvent?
@@ -225,7 +226,7 @@ public struct Conversation: Sendable {
         }
         let request: Command.Request
         do throws(CommandError) {
-            request = try known.command.parse(words, in: database)
+            request = try known.command.parse(words, in: database, scripts: scripts)
         } catch {
             // As Redis does: what is wrong with a queued command is said when it would be carried out.
             return transaction == nil ? .say(.error(error.text)) : queue(.error(error.text))
@@ -479,7 +480,7 @@ public struct Conversation: Sendable {
     // MARK: - Transactions
 
     /// Writes of which all come about or none, among other steps that are taken either way.
-    private static func checkingFirst(_ steps: [any KeyCommand]) -> [any KeyCommand] {
+    static func checkingFirst(_ steps: [any KeyCommand]) -> [any KeyCommand] {
         steps.enumerated().map { place, step in
             let condition: KeyCondition = (step as? SetString)?.condition ?? .always
             return CheckKey(step.key, condition, orSkip: 2 * steps.count - place - 1)

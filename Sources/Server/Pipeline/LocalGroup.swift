@@ -24,6 +24,8 @@ final class LocalGroup: Sendable {
     private let newestMap = Mutex<ShardMap?>(nil)
     let logClock = LogClock()
     let hotKeys = HotKeys()
+    let scripts: ScriptRunner = ScriptRunner()
+    let writeGate: WriteGate = WriteGate()
     let writeObserver: WriteObserver = WriteObserver()
     /// With `Limits.transactionAnswersMax` it bounds what they hold to 576 MiB, and usually it is next to nothing.
     let longAnswers = AnswerGate(64, bytesMax: 64 << 20)

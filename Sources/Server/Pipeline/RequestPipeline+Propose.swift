@@ -12,6 +12,11 @@ extension RequestPipeline {
         let entry: [UInt8]
         var returnsValues: Bool = false
         switch request.operation {
+        case .execute where request.single?.traits.contains(.script) == true:
+            if !group.scripts.enqueue(.run(request, conflicts: 0), self, group) {
+                reply(to: request, .failed(.overloaded))
+            }
+            return false
         case .execute(let batch):
             entry = GroupCommand.execute(batch, request.session).proposal
             returnsValues = batch.traits.contains(.returnsValues)
@@ -42,10 +47,11 @@ extension RequestPipeline {
                 reply(to: request, .failed(refusal ?? group.node.unavailable()))
                 return group.longAnswers.leave()
             }
-            host.propose(entry) { result in
+            let done: @Sendable (ProposalResult<GroupReply>) -> Void = { result in
                 self.applied(request, result, in: group)
                 group.longAnswers.leave()
             }
+            if !group.writeGate.pass(bytes: entry.count, { host.propose(entry, done) }) { done(.busy) }
         }
         if place == .none { reroute(request, after: .overloaded) }
         return place != .waits

@@ -18,7 +18,7 @@ extension RequestPipeline {
             // Before cluster version 3, the leader may be unable to decode a ReadIndex request.
             request.isFollowerRead = request.isRead && group?.node.isAtNewestVersion == true && group?.isLeader == false
         }
-        guard request.routing == .localFirst else { return }
+        guard request.routing == .localFirst, group == nil || !request.isSlotlessScript else { return }
         // The forwarder's session lets a popped element survive a change of leader, so even a leader forwards pops.
         let needsSession: Bool =
             !request.isRead && request.session == nil && request.batch?.traits.contains(.consumes) == true

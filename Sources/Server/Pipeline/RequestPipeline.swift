@@ -67,8 +67,13 @@ final class RequestPipeline: Sendable {
             return
         }
         let read: @Sendable (Int, ReadResult) -> Bool = { self.read(reads[$0], $1, in: group) }
-        host.submit(entries, reads: reads.indices.map { ClientRead(at: $0, read) }) {
-            self.applied(writes[$0], $1, in: group)
+        let clientReads: [ClientRead] = reads.indices.map { ClientRead(at: $0, read) }
+        let done: @Sendable (Int, ProposalResult<GroupReply>) -> Void = { self.applied(writes[$0], $1, in: group) }
+        guard group.writeGate.isClosed, !entries.isEmpty else { return host.submit(entries, reads: clientReads, done) }
+        if !reads.isEmpty { host.submit([], reads: clientReads, done) }
+        if !group.writeGate.pass(bytes: entries.reduce(0) { $0 + $1.count }, { host.submit(entries, reads: [], done) })
+        {
+            for request in writes { reroute(request, after: .overloaded) }
         }
     }
 

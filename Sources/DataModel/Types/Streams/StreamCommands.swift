@@ -130,7 +130,7 @@ enum StreamCommands {
         guard id >= maxDeleted else { throw ReplyError("ERR The ID specified in XSETID is smaller than MAXDELETEDID") }
         let stream: StreamValue = try call.open(key)
         guard stream.exists else { throw ReplyError.noSuchKey }
-        guard id >= stream.maxDeleted, try id >= stream.load(reverse: true, limit: 1).first?.id ?? .zero else {
+        guard try id >= stream.load(reverse: true, limit: 1).first?.id ?? .zero else {
             throw ReplyError("ERR The ID specified in XSETID is smaller than the target stream top item")
         }
         guard added ?? .max >= stream.count else {

@@ -100,7 +100,7 @@ enum StreamGroupCommands {
         var found: [Reply] = []
         for (group, position) in positions {
             let stream: StreamValue = group.stream
-            let wasChanged: Bool = stream.isChanged
+
             var entries: [Reply] = []
             try group.touch(consumer, at: now)
             if let start = position?.next {
@@ -119,10 +119,10 @@ enum StreamGroupCommands {
                     }
                 }
             }
+            // An unserved read keeps the key's version, so that it wakes no blocked client.
+            guard position != nil || !entries.isEmpty else { continue }
             try group.save()
-            // An empty read keeps the key's version, so that it wakes no blocked client.
-            if entries.isEmpty { stream.isChanged = wasChanged }
-            if position != nil || !entries.isEmpty { found += [.key(stream.key), .array(entries)] }
+            found += [.key(stream.key), .array(entries)]
         }
         return found.isEmpty ? .nullArray : .list(.nestedMap, found)
     }
@@ -187,7 +187,7 @@ enum StreamGroupCommands {
     }
 
     private static func autoClaim(_ call: Call) throws -> Reply {
-        let (stream, name): (StreamValue, [UInt8]) = (try call.open(), try call.next())
+        let (key, name): ([UInt8], [UInt8]) = (try call.next(), try call.next())
         var (claim, limit): (Claim, Int) = (try Claim(call), 100)
         let start: StreamID = try StreamID(bound: try call.next(), isUpper: false)
         while call.remaining > 0 {
@@ -197,6 +197,7 @@ enum StreamGroupCommands {
                 limit = min(try call.integer(atLeast: 1, or: ReplyError("ERR COUNT must be > 0")), 1 << 32)
             }
         }
+        let stream: StreamValue = try call.open(key)
         let group: StreamGroup = try group(name, in: stream, call)
         var rest: ArraySlice<Pending> = try group.pending(from: start, limit: 10 * limit + 1)[...]
         while rest.startIndex < 10 * limit, claim.claimed.count + claim.deleted.count < limit,

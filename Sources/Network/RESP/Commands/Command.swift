@@ -76,12 +76,15 @@ public struct Command: Sendable {
     }
 
     /// Parses a client's words, which must satisfy the arity. `make` sees stored keys.
-    func parse(_ words: [[UInt8]], in database: RedisDatabase) throws(CommandError) -> Request {
+    func parse(_ words: [[UInt8]], in database: RedisDatabase, scripts: (any ScriptStore)? = nil) throws(CommandError)
+        -> Request
+    {
         var stored: [[UInt8]] = words
         if database.isStandalone {
             for position in keys.positions(in: words) { stored[position] = database.storedKey(words[position]) }
         }
         var arguments: Arguments = Arguments(stored, from: name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1, in: database)
+        arguments.scripts = scripts
         return try make(&arguments)
     }
 
@@ -117,7 +120,9 @@ public struct Command: Sendable {
 
     static let all: [String: Command] = {
         var found: [String: Command] = [:]
-        for command in [strings, numbers, lifetimes, keysAlone, connections, servers, pubSub, collections].joined() {
+        for command in [strings, numbers, lifetimes, keysAlone, connections, servers, pubSub, collections, scripts]
+            .joined()
+        {
             found[command.name] = command
         }
         return found
@@ -139,6 +144,7 @@ struct CommandError: Error, Equatable {
 struct Arguments {
     let all: [[UInt8]]
     let database: RedisDatabase
+    var scripts: (any ScriptStore)?
     private var place: Int
 
     /// - Parameter place: of the first word that isn't a name.
@@ -213,6 +219,8 @@ public enum NodeQuestion: Sendable, Equatable {
     /// A token for `FLOTILLA.SESSION`.
     case newSession
     case publish(Publication)
+    /// Compiles a script that `SCRIPT LOAD` has cached, and returns its name.
+    case checkScript([UInt8])
     case subscribers(SubscriberQuery)
 
     /// A transaction couldn't show it what its steps so far have done.
@@ -220,6 +228,7 @@ public enum NodeQuestion: Sendable, Equatable {
         switch self {
         case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
         case .time, .role, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession, .publish,
+            .checkScript,
             .subscribers:
             false
         }

@@ -19,7 +19,8 @@ extension Command {
             .anyone: ["auth", "hello", "quit", "reset"],
             .authenticated: [
                 "ping", "echo", "select", "readonly", "readwrite", "asking", "time", "wait", "lolwut", "multi", "exec",
-                "discard", "unwatch", "flotilla.session", "keys", "scan", "randomkey", "acl|whoami",
+                "discard", "unwatch", "flotilla.session", "keys", "scan", "randomkey", "acl|whoami", "script|load",
+                "script|exists",
                 // Each channel is checked like a key.
                 "publish", "subscribe", "unsubscribe", "psubscribe", "punsubscribe",
                 // Client libraries send these when they connect.
@@ -37,7 +38,7 @@ extension Command {
             // The slow log holds other users' keys and values.
             .admin: [
                 "slowlog|get", "slowlog|reset", "flushall", "flushdb", "client|kill", "config|set", "acl|users",
-                "acl|list",
+                "acl|list", "script|flush", "script|kill",
             ],
         ]
         return Dictionary(uniqueKeysWithValues: names.flatMap { permission, names in names.map { ($0, permission) } })

@@ -87,9 +87,12 @@ extension RedisConnection {
             let pending: OwedAnswer = owed[number - first]
             if let watched = pending.watched { return finish(pending, with: conversation.watches(watched, outcome)) }
             let reply: RESPValue = pending.reading?(outcome.answers[range], time: outcome.time) ?? .ok
-            guard case .array(let replies) = reply, let questions = pending.reading?.questions, !questions.isEmpty
-            else { return finish(pending, with: reply) }
+            let questions: [Int: NodeQuestion] = pending.reading?.questions ?? [:]
+            let messages: [Publication] = Publication.attached(to: outcome.answers[range])
+            guard !questions.isEmpty || !messages.isEmpty else { return finish(pending, with: reply) }
             findOut(number) { [desk, id, caller] counts in
+                for message in messages { _ = await desk.broker.publish(message) }
+                guard case .array(let replies) = reply else { return (reply, false) }
                 let reply: RESPValue = await desk.complete(replies, questions, for: id, caller, counts: counts)
                 return (reply, false)
             }

@@ -3,6 +3,7 @@ internal import FlotillaAdmission
 internal import FlotillaAuth
 internal import FlotillaDataModel
 internal import FlotillaRESP
+internal import FlotillaScripting
 internal import FlotillaTelemetry
 internal import Keyspace
 internal import NIOCore
@@ -117,6 +118,7 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     func channelActive(context: ChannelHandlerContext) {
+        conversation.scripts = desk.group.scripts.cache
         let channel = context.channel
         let remote = channel.remoteAddress
         let local = channel.localAddress

@@ -176,6 +176,7 @@ final class RedisDesk: Sendable {
             return query.reply(isProxy ? await broker.clusterCounts(query) : broker.localCounts(query))
         case .role: return await replication(listsFollowers: true).role
         case .info(let sections): return .lines(try await info(sections, for: caller).text(sections))
+        case .checkScript(let source): return await checkScript(source)
         case .configuration(let patterns): return configuration(patterns)
         case .size:
             // A count reveals no keys, so the caller needs no right to read.

@@ -1,0 +1,109 @@
+package import FlotillaAuth
+package import FlotillaDataModel
+package import Keyspace
+
+/// Decodes, authorizes and executes the commands that one script issues.
+package final class ScriptSession {
+    private static let notAllowed: RESPValue = .error("ERR This Redis command is not allowed from script")
+    private static let readOnly: RESPValue = .error("ERR Write commands are not allowed from read-only scripts.")
+    private static let expiryCommands: [String] = ["ttl", "pttl", "expiretime", "pexpiretime"]
+
+    private let call: ScriptCall
+    private let recorder: ScriptRecorder
+    private let rights: Rights
+    private let database: RedisDatabase
+    private let slot: Int?
+    private let reportedTime: UInt64
+    private var messages: [Reply] = []
+    private var messageBytes: Int = 0
+
+    /// - Parameter reportedTime: the time from which the remaining TTL of a stored key counts.
+    package init(_ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64) {
+        (self.call, self.recorder, self.rights, self.reportedTime) = (call, recorder, rights, reportedTime)
+        database = RedisDatabase.standalone.first { $0.prefix == call.keyPrefix } ?? .keyspace
+        slot = call.hasSlot ? Slot.of(call.key) : nil
+    }
+
+    /// Attaches the published messages, which are sent after the script has committed.
+    package func finish(_ reply: Reply) -> Reply { messages.isEmpty ? reply : .list(.withMessages, [reply] + messages) }
+
+    package func execute(_ words: [[UInt8]]) throws -> RESPValue {
+        var found: Command? = Command.all[Arguments.lowercased(words[0])]
+        if found?.subcommands.isEmpty == false, words.count > 1 { found = found?.subcommands[Arguments.word(words[1])] }
+        guard let command = found else { return .error("ERR Unknown Redis command called from script") }
+        guard command.takes(words.count) else {
+            return .error("ERR Wrong number of args calling Redis command from script")
+        }
+        guard command.group != "scripting", command.permission == .authenticated else { return Self.notAllowed }
+        let request: Command.Request
+        do throws(CommandError) { request = try command.parse(words, in: database) } catch { return .error(error.text) }
+        switch request {
+        case .say(let reply): return reply
+        case .take(let steps, let isAllOrNothing, let reading):
+            return try execute(
+                isAllOrNothing ? Conversation.checkingFirst(steps) : steps,
+                revealsExpiry: Self.expiryCommands.contains(command.name), reading)
+        case .ask(.time):
+            return .array([.string("\(recorder.now / 1_000)"), .string("\(recorder.now % 1_000 * 1_000)")])
+        case .ask(.keys(let pattern)): return try keys(matching: Glob(pattern))
+        case .ask(.publish(let publication)): return try publish(publication)
+        case .turn(.select(database)): return .ok
+        case .ask, .turn: return Self.notAllowed
+        }
+    }
+
+    private func execute(_ commands: [any KeyCommand], revealsExpiry: Bool, _ reading: Command.Reading) throws
+        -> RESPValue
+    {
+        let transaction: Transaction = Transaction(commands)
+        guard transaction.slot == slot, transaction.isInOneSlot else {
+            return .error("CROSSSLOT A script can access only the slot of its KEYS; use a {tag} or --resp-standalone")
+        }
+        if let error = transaction.validationError { throw CommandRefusal(message: error) }
+        if let denial = rights.refusal(of: transaction) { return .refusal(denial, slot: 0, other: nil) }
+        if call.isReadOnly, !transaction.writtenKeys.isEmpty { return Self.readOnly }
+        let results: [KeyAnswer] = try recorder.execute(commands, revealsExpiry: revealsExpiry)
+        guard revealsExpiry, let expiry = results.first?.header?.expiry,
+            try recorder.storedExpiry(of: transaction.key) == expiry
+        else { return reading(results[...], recorder.now) }
+        return reading(results[...], max(recorder.now, min(reportedTime, expiry - 1)))
+    }
+
+    private func keys(matching pattern: Glob) throws -> RESPValue {
+        try execute([TypedCommand(.listKeys, [database.storedKey(pattern.prefix)])], revealsExpiry: false) {
+            [database] results, _ in
+            .array(
+                (results.first?.reply.items ?? []).map { database.clientKey($0.contents) }.filter(pattern.matches).map {
+                    .bytes($0)
+                })
+        }
+    }
+
+    private func publish(_ publication: Publication) throws -> RESPValue {
+        if let refusal = call.isReadOnly ? Self.readOnly : publication.refusal(by: rights) { return refusal }
+        messageBytes += publication.channel.count + publication.payload.count + 256
+        guard messageBytes <= Limits.valueBytesMax else {
+            throw CommandRefusal(message: "the script exceeded the limit of \(Limits.valueBytesMax) bytes of messages")
+        }
+        messages.append(
+            .array([.bytes(publication.channel), .bytes(publication.payload), .integer(publication.isSharded ? 1 : 0)]))
+        // The number of receivers is unknown before the commit.
+        return .integer(0)
+    }
+}
+
+extension Publication {
+    /// The messages that scripts have attached to their results.
+    package static func attached(to results: ArraySlice<KeyAnswer>) -> [Publication] {
+        var found: [Publication] = []
+        for result in results {
+            guard case .pairs = result else { continue }
+            for case .list(_, let parts) in result.messages where parts.count == 3 {
+                found.append(
+                    Publication(
+                        channel: parts[0].contents, payload: parts[1].contents, isSharded: parts[2] == .integer(1)))
+            }
+        }
+        return found
+    }
+}

@@ -1,0 +1,124 @@
+/// The Lua code that builds the scripts' environment. It receives the host's functions and returns the entry point.
+///
+/// All scripts share one state, so everything that they can reach must be immutable. Libraries are userdata proxies,
+/// because `rawset` would bypass a table's metatable.
+let sandboxSource: String = #"""
+    local call, sha1hex, setresp = ...
+    call, sha1hex, setresp = uninterruptible(call), uninterruptible(sha1hex), uninterruptible(setresp)
+
+    local function read_only() error("Attempt to modify a readonly table", 2) end
+
+    local function proxy(fields)
+      local object = newproxy(true)
+      local meta = getmetatable(object)
+      meta.__index, meta.__newindex, meta.__metatable = fields, read_only, false
+      return object
+    end
+
+    -- The pattern matcher recurses on the C stack for each item of a pattern.
+    for _, name in ipairs {"find", "match", "gmatch", "gfind", "gsub"} do
+      local original = string[name]
+      string[name] = function(text, pattern, third, fourth)
+        if type(pattern) == "string" and #pattern > 4096 and not (name == "find" and fourth) then
+          error("a pattern has at most 4096 bytes", 2)
+        end
+        return original(text, pattern, third, fourth)
+      end
+    end
+    string.dump = nil
+    getmetatable("").__metatable = false
+
+    -- The C library's generator takes a lock.
+    math.random, math.randomseed = uninterruptible(math.random), uninterruptible(math.randomseed)
+
+    -- Extreme arguments overflow integers in these two C functions.
+    local tohex = bit.tohex
+    function bit.tohex(number, digits) return tohex(number, math.max(-8, bit.tobit(digits or 8))) end
+
+    local function checked_unpack(list, first, last)
+      first, last = tonumber(first or 1), tonumber(last or #list)
+      if not (math.abs(first) < 2^29 and math.abs(last) < 2^29) then error("too many results to unpack", 2) end
+      return unpack(list, first, last)
+    end
+
+    -- cjson allocates outside Lua's limit, so its input is measured first.
+    local json_bytes_max = 8 * 2^20
+    local encode, decode = uninterruptible(cjson.encode), uninterruptible(cjson.decode)
+    cjson.encode_keep_buffer(false)
+
+    local function measure(value, size, depth)
+      size = size + (type(value) == "string" and #value or 2)
+      if size > json_bytes_max or depth > 1000 then error("JSON is limited to 8 MiB and a depth of 1000", 0) end
+      if type(value) == "table" then
+        for key, item in next, value do size = measure(item, measure(key, size, depth + 1), depth + 1) end
+      end
+      return size
+    end
+
+    local json = {null = cjson.null}
+    function json.encode(value) return measure(value, 0, 0) and encode(value) end
+    function json.decode(text) return measure(text, 0, 0) and decode(text) end
+
+    local redis = {
+      pcall = call, sha1hex = sha1hex, setresp = setresp,
+      LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+      REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+      REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
+    }
+
+    function redis.call(...)
+      local reply = call(...)
+      if type(reply) == "table" and reply.err then error(reply) end
+      return reply
+    end
+
+    function redis.error_reply(text)
+      text = text:gsub("^%-", "")
+      return {err = text:find(" ") and text or "ERR " .. text}
+    end
+
+    function redis.status_reply(text) return {ok = text} end
+    function redis.replicate_commands() return true end
+    function redis.set_repl(mode) if mode ~= redis.REPL_ALL then error("every write is replicated", 2) end end
+    -- Messages could hold stored values, which the server never logs.
+    function redis.log() end
+
+    local function unwrap(succeeded, ...)
+      if not succeeded and type((...)) == "table" and type(rawget((...), "err")) == "string" then
+        return false, (...).err
+      end
+      return succeeded, ...
+    end
+
+    local globals = {
+      redis = proxy(redis), cjson = proxy(json), unpack = checked_unpack,
+      pcall = function(...) return unwrap(pcall(...)) end,
+      collectgarbage = function(option) return collectgarbage(option == "count" and option or "collect") end,
+    }
+    for name in ("string table math bit coroutine"):gmatch("%S+") do globals[name] = proxy(_G[name]) end
+    for name in ([[assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable tonumber
+                   tostring type xpcall _VERSION]]):gmatch("%S+") do
+      globals[name] = _G[name]
+    end
+    globals._G = proxy(globals)
+    setmetatable(globals, {__index = function(_, name)
+      error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+    end})
+
+    local environment = setmetatable({}, {__index = globals, __newindex = read_only})
+    local compiled = {}
+
+    -- Without `keys`, it only compiles.
+    return function(source, keys, arguments)
+      local script = compiled[source]
+      if not script then
+        -- A leading space keeps the loader from treating the source as bytecode.
+        local problem
+        script, problem = loadstring((source:sub(1, 5) == "#!lua" and "--" or " ") .. source, "@user_script")
+        if not script then error("Error compiling script (new function): " .. problem, 0) end
+        compiled[source] = setfenv(script, environment)
+      end
+      globals.KEYS, globals.ARGV = keys, arguments
+      if keys then return (script()) end
+    end
+    """#
