@@ -34,11 +34,14 @@ import move_checks  # noqa: F401
 import overload_checks  # noqa: F401
 import package_checks  # noqa: F401
 import placement_checks  # noqa: F401
+import redis_application_checks  # noqa: F401
 import redis_checks  # noqa: F401
+import redis_differential_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
 import redis_mode_checks  # noqa: F401
 import redis_pipeline_checks  # noqa: F401
 import redis_pubsub_checks  # noqa: F401
+import redis_script_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runtime_counts  # noqa: F401
