@@ -71,7 +71,7 @@ var targets: [Target] = [
     .target(name: "FlotillaCChecksum", path: "Sources/Engines/CChecksum"),
     // What RocksDB keeps its newest rows in.
     .target(
-        name: "FlotillaCMemtable", dependencies: ["FlotillaCChecksum"], path: "Sources/Engines/RocksDB/CMemtable",
+        name: "FlotillaCMemtable", path: "Sources/Engines/RocksDB/CMemtable",
         linkerSettings: [.linkedLibrary("rocksdb", .when(traits: ["RocksDB"]))]),
     // What the programs have before their first line: memory from jemalloc, and a stack if they crash.
     .target(
@@ -482,5 +482,5 @@ let package = Package(
     ],
     dependencies: dependencies,
     targets: targets,
-    cxxLanguageStandard: .cxx17
+    cxxLanguageStandard: .cxx20
 )

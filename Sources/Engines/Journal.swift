@@ -13,6 +13,10 @@
         /// Of the disk; `nil`: the engine looks itself.
         var freeBytes: (@Sendable () -> UInt64?)?
 
+        func sized(by tuning: EngineTuning) -> JournalShape {
+            JournalShape(pieceBytes: pieceBytes, waitingBytes: tuning.journalBytes, freeBytes: freeBytes)
+        }
+
         func on(_ directory: String) -> JournalShape {
             var shape = self
             shape.freeBytes = freeBytes ?? { diskFreeBytes(directory) }

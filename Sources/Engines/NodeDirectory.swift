@@ -190,12 +190,13 @@ public final class NodeDirectory: Sendable {
 
     /// - Parameter validate: checks a member's rows on a read-only engine, before any file changes.
     package func openEngine(
+        tuning: EngineTuning = EngineTuning(),
         validate: (any StorageEngine) throws(EngineError) -> Void
     ) throws(EngineError) -> any StorageEngine {
-        guard identity.hasJoined == true, identity.engine != .memory else { return try openUnverifiedEngine() }
+        guard identity.hasJoined == true, identity.engine != .memory else { return try openUnverifiedEngine(tuning) }
         do throws(EngineError) {
             return try givingRoom { () throws(EngineError) in
-                try identity.engine.openVerified(enginePath) { (reader) throws(EngineError) in
+                try identity.engine.openVerified(enginePath, tuning: tuning) { (reader) throws(EngineError) in
                     try validate(reader)
                     try raiseFormat(to: DirectoryIdentity.formatInitial)
                 }
@@ -203,14 +204,15 @@ public final class NodeDirectory: Sendable {
         } catch {
             // Verifying SQLite needs a temporary file. A node with a full disk must still start, to accept deletes.
             guard error.isForWantOfRoom, identity.engine == .sqlite else { throw error }
-            return try openUnverifiedEngine()
+            return try openUnverifiedEngine(tuning)
         }
     }
 
-    private func openUnverifiedEngine() throws(EngineError) -> any StorageEngine {
+    private func openUnverifiedEngine(_ tuning: EngineTuning = EngineTuning()) throws(EngineError) -> any StorageEngine
+    {
         // First: an earlier program would misread what a crash leaves from now on.
         try raiseFormat(to: DirectoryIdentity.formatInitial)
-        return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath) }
+        return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath, tuning: tuning) }
     }
 
     /// Durably raises the format, so that builds which know only older formats refuse the directory. Never lowers it.

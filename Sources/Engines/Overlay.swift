@@ -67,6 +67,7 @@
         private var bytes = 0
         private var batches: UInt64 = 0
         private var journal: Journal
+        var compactor: OverlayCompactor?
 
         /// Of a file without a journal.
         package init(_ shape: JournalShape) { journal = Journal(shape) }

@@ -44,6 +44,8 @@
         private var older: Layer
         /// Which of them has the next row.
         private var isAtNewer = true
+        private let compactor: OverlayCompactor?
+        private var skipped: Int = 0
         private let lower: [UInt8]
         private let upper: [UInt8]?
         private let reverse: Bool
@@ -58,6 +60,7 @@
             older = Layer(layers.older, lower: lower, upper: upper, reverse: reverse)
             isEmpty = newer.position == nil && older.position == nil
             self.contents = contents
+            compactor = overlay.compactor
             self.lower = lower
             self.upper = upper
             self.reverse = reverse
@@ -99,6 +102,10 @@
             let shown: Result? = show { key, value in value.map { body(key, contents == .pairs ? $0 : .noValue) } }
             if isAtNewer { newer.advance(reverse: reverse) } else { older.advance(reverse: reverse) }
             choose()
+            if shown == nil {
+                skipped += 1
+                if skipped.isMultiple(of: ScanDebt.reportMin) { compactor?.noteSkipped(ScanDebt.reportMin) }
+            }
             return shown
         }
     }

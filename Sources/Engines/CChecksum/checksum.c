@@ -98,12 +98,34 @@ static uint32_t crc_lanes(uint32_t crc, const uint8_t *bytes, size_t length) {
     while (length--) crc = _mm_crc32_u8(crc, *bytes++);
     return crc;
 }
+#elif defined(__aarch64__) && defined(__linux__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+#define HAS_ARM_CRC_PATH
+#include <sys/auxv.h>
+
+// The CRC instructions are optional in ARMv8.0.
+static int has_crc;
+
+__attribute__((constructor))
+static void prepare(void) { has_crc = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+
+__attribute__((target("crc")))
+static uint32_t crc_arm(uint32_t crc, const uint8_t *bytes, size_t length) {
+    for (; length >= 8; bytes += 8, length -= 8) {
+        uint64_t word;
+        __builtin_memcpy(&word, bytes, 8);
+        crc = __builtin_arm_crc32cd(crc, word);
+    }
+    while (length--) crc = __builtin_arm_crc32cb(crc, *bytes++);
+    return crc;
+}
 #endif
 
 uint32_t flotilla_crc32c(uint32_t seed, const void *bytes, size_t length) {
     uint32_t crc = ~seed;
 #if defined(__x86_64__)
     if (has_lanes) return ~crc_lanes(crc, bytes, length);
+#elif defined(HAS_ARM_CRC_PATH)
+    if (has_crc) return ~crc_arm(crc, bytes, length);
 #endif
     return ~crc_portable(crc, bytes, length);
 }

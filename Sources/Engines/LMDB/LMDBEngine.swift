@@ -7,7 +7,7 @@
     ///
     /// LMDB syncs every transaction; switching that off (MDB_NOSYNC, MDB_WRITEMAP) may corrupt the file in a system
     /// crash. So a buffered batch waits in an overlay, which every snapshot sees, and joins the next transaction.
-    public final class LMDBEngine: StorageEngine {
+    public final class LMDBEngine: StorageEngine, CompactableEngine {
         private struct State {
             var environment: LMDBEnvironment?
             var families: FamilyMap<MDB_dbi> = FamilyMap()
@@ -28,12 +28,17 @@
         fileprivate let loadPace = LoadPace()
         /// The number of the last transaction that was committed, which is to say synced.
         private let mark: SyncMark
+        private let mapBytes: [Int]
+        private let readsAhead: Bool
+        private let compactor: OverlayCompactor = OverlayCompactor()
+        private let rewrittenSlices: Atomic<UInt64> = Atomic(0)
 
         public var kind: EngineKind { .lmdb }
+        public var workDone: UInt64 { rewrittenSlices.load(ordering: .relaxed) }
         public var capabilities: EngineCapabilities { EngineCapabilities(formats: [ChunkFormat.portable]) }
 
         public convenience init(path: String, readOnly: Bool = false) throws(EngineError) {
-            try self.init(path: path, readOnly: readOnly, mapBytes: LMDBEnvironment.mapBytes)
+            try self.init(path: path, readOnly: readOnly, mapBytes: LMDBEnvironment.mapBytes, readsAhead: readOnly)
         }
 
         /// With key and checksum a piece fits into a page, and needs no run of free ones.
@@ -41,17 +46,20 @@
 
         /// `mapBytes`: sizes of the map to try, one after another.
         package init(
-            path: String, readOnly: Bool, mapBytes: [Int], journal: JournalShape = journalShape
+            path: String, readOnly: Bool, mapBytes: [Int], journal: JournalShape = journalShape,
+            readsAhead: Bool = false
         ) throws(EngineError) {
             self.path = path
             isReadOnly = readOnly
+            (self.mapBytes, self.readsAhead) = (mapBytes, readsAhead)
             let journal = journal.on(path)
             mark = try SyncMark(directory: path, isReadOnly: readOnly)
             // LMDB would create a new file.
             if mark.found > 0, fileBytes("\(path)/data.mdb") ?? 0 == 0 {
                 throw .corruption(place: "\(path)/data.mdb is missing or empty")
             }
-            let environment = try LMDBEnvironment(path: path, readOnly: readOnly, mapBytes: mapBytes)
+            let environment = try LMDBEnvironment(
+                path: path, readOnly: readOnly, mapBytes: mapBytes, readsAhead: readsAhead)
             let last = UInt64(environment.lastTransaction)
             guard last >= mark.found else {
                 throw .corruption(
@@ -66,7 +74,11 @@
                 defer { view.close() }
                 initial.overlay = try Overlay(journal, in: view)
             }
+            initial.overlay.compactor = compactor
             state = Mutex(initial)
+            guard !readOnly else { return }
+            removeTree("\(path)/\(LMDBRewrite.directoryName)", itself: true)
+            compactor.start { [weak self] in try self?.compact() }
         }
 
         private func opened() throws(EngineError) -> LMDBEnvironment {
@@ -283,8 +295,9 @@
         // MARK: - Reading
 
         public func snapshot() throws(EngineError) -> any ReadSnapshot {
-            let environment = try opened()
-            return try state.withLock { (state) throws(EngineError) -> LMDBSnapshot in
+            try state.withLock { (state) throws(EngineError) -> LMDBSnapshot in
+                guard let environment = state.environment else { throw .closed }
+                if let poison = state.poison { throw .poisoned(poison) }
                 let transaction = try environment.beginReading()
                 // A commit may have ended, and the overlay not have heard of it yet.
                 let overlay = state.upcoming.flatMap { transaction.id > $0.base ? $0.overlay : nil } ?? state.overlay
@@ -332,6 +345,7 @@
             let environment = try opened()
             guard mkdir(directory, 0o700) == 0 else { throw ioError("creating \(directory)") }
             try lmdbCheck(mdb_env_copy2(environment.raw, directory, 0), "copying \(path) to \(directory)")
+            withExtendedLifetime(environment) {}
             try syncFile("\(directory)/data.mdb")
             try markCopy(directory)
         }
@@ -364,7 +378,52 @@
             }
         }
 
+        package var rewriteBlocksWrites: Bool { true }
+        package var skippedTombstones: Int { compactor.skipped }
+
+        /// Open snapshots keep reading the old file, whose space is freed when the last of them closes.
+        package func rewrite(_ progress: CompactionProgress) throws(EngineError) {
+            guard !isReadOnly else { throw .unsupported("compacting a read-only engine") }
+            try compact()
+            try locked { (environment) throws(EngineError) in
+                let directory: String = "\(path)/\(LMDBRewrite.directoryName)"
+                defer { removeTree(directory, itself: true) }
+                let families: FamilyMap<MDB_dbi> = state.withLock { $0.families }
+                let source: LMDBSnapshot = LMDBSnapshot(environment, try environment.beginReading(), families, .none)
+                defer { source.close() }
+                try LMDBRewrite(source: source, families: families.families, progress: progress).write(
+                    to: directory, mapBytes: mapBytes
+                ) {
+                    rewrittenSlices.add(1, ordering: .relaxed)
+                }
+                // The new file has lower transaction numbers, which would look like lost writes.
+                guard mark.note(0, synced: true), rename("\(directory)/data.mdb", "\(path)/data.mdb") == 0 else {
+                    throw ioError("replacing \(path)/data.mdb")
+                }
+                do throws(EngineError) { try reopen(lockFile: "\(directory)/lock.mdb") } catch {
+                    // A write to the old file would now be lost.
+                    state.withLock { $0.poison = error.description }
+                    throw error
+                }
+            }
+        }
+
+        /// The old environment's readers keep the old lock file. Opening syncs the directory.
+        private func reopen(lockFile: String) throws(EngineError) {
+            guard rename(lockFile, "\(path)/lock.mdb") == 0 else { throw ioError("replacing \(path)/lock.mdb") }
+            let environment: LMDBEnvironment = try LMDBEnvironment(
+                path: path, readOnly: false, mapBytes: mapBytes, readsAhead: readsAhead)
+            let families: FamilyMap<MDB_dbi> = try environment.openFamilies(readOnly: false).families
+            state.withLock { state in
+                if state.environment != nil {
+                    (state.environment, state.families, state.dropped) = (environment, families, [])
+                }
+            }
+            mark.note(UInt64(environment.lastTransaction))
+        }
+
         public func close() throws(EngineError) {
+            compactor.stop()
             guard state.withLock({ $0.environment != nil }) else { return }
             defer { state.withLock { $0.environment = nil } }
             guard !isReadOnly, state.withLock({ $0.poison }) == nil else { return }

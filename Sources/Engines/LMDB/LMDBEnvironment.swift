@@ -40,7 +40,7 @@
         /// space costs nothing; where it is scarce a smaller map does, and a full one says "no space".
         static let mapBytes = [1 << 40, 1 << 36, 1 << 32]
 
-        init(path: String, readOnly: Bool, mapBytes: [Int]) throws(EngineError) {
+        init(path: String, readOnly: Bool, mapBytes: [Int], readsAhead: Bool) throws(EngineError) {
             self.path = path
             try LMDBFile.check(directory: path, isWritten: !readOnly)
             var opened: OpaquePointer?
@@ -54,7 +54,7 @@
                 mdb_env_set_maxreaders(environment, 512)
                 // Tasks and threads pass transactions around: no thread-local reader slots. Who only reads takes no
                 // slot at all, because that would change the lock file.
-                let flags = MDB_NOTLS | (readOnly ? MDB_RDONLY | MDB_NOLOCK : 0)
+                let flags = MDB_NOTLS | (readOnly ? MDB_RDONLY | MDB_NOLOCK : 0) | (readsAhead ? 0 : MDB_NORDAHEAD)
                 last = mdb_env_open(environment, path, UInt32(flags), 0o600)
                 if last == MDB_SUCCESS {
                     opened = environment

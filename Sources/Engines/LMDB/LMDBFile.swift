@@ -46,7 +46,8 @@
         ///
         /// - Parameter deadline: if set, `LMDBTreeCheck` also runs.
         package static func check(
-            directory: String, isWritten: Bool, treesUntil deadline: ContinuousClock.Instant? = nil
+            directory: String, isWritten: Bool, treesUntil deadline: ContinuousClock.Instant? = nil,
+            bytesMax: UInt64 = .max
         ) throws(EngineError) {
             let path = "\(directory)/data.mdb"
             guard isWritten || fileExists(path) else { throw .corruption(place: "\(path) is missing") }
@@ -55,9 +56,10 @@
             let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else { throw ioError("opening \(path)") }
             defer { close(descriptor) }
+            if deadline == nil || bytes > bytesMax { posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM) }
             let file: LMDBFile = try LMDBFile(descriptor, path, bytes)
             try file.check(isWritten: isWritten)
-            if let deadline { try LMDBTreeCheck.run(on: file, until: deadline) }
+            if let deadline { try LMDBTreeCheck.run(on: file, until: deadline, bytesMax: bytesMax) }
         }
 
         /// Reads the newer of the two meta pages.

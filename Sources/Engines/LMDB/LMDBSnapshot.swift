@@ -54,6 +54,7 @@
             }
             if code == MDB_NOTFOUND { return nil }
             try lmdbCheck(code, "reading \(family)")
+            LMDBPrefetch.willRead(value.buffer)
             guard let checked = key.withUnsafeBytes({ RecordCheck.open($0, value.buffer) }) else {
                 throw .corruption(place: "\(family): the value of key \(describe(key)) fails its checksum")
             }
@@ -110,6 +111,7 @@
             var key = MDB_val()
             var value = MDB_val()
             var isInFile = true
+            var prefetch: LMDBPrefetch = LMDBPrefetch()
         }
 
         private let owner: LMDBSnapshot
@@ -194,6 +196,7 @@
         private func checkedValue() throws(EngineError) -> UnsafeRawBufferPointer {
             guard contents == .pairs else { return .noValue }
             let key = place.pointee.key.buffer
+            place.pointee.prefetch.willScan(place.pointee.value.buffer, keyBytes: key.count)
             guard let checked = RecordCheck.open(key, place.pointee.value.buffer) else {
                 throw .corruption(place: "the value of key \(describe(Array(key))) fails its checksum")
             }

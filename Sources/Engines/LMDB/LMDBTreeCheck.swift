@@ -45,7 +45,8 @@
 
         private let file: LMDBFile
         private let deadline: ContinuousClock.Instant
-        private var isTimedOut: Bool = false
+        private var isOverBudget: Bool = false
+        private var bytesLeft: UInt64 = .max
         /// One bit per page that is known to be free or in a tree.
         private var claimed: [UInt64]
         private var databases: [(name: String, tree: Tree)] = []
@@ -53,10 +54,13 @@
         /// Rows with a failed checksum whose key may still be examined.
         private var keySearchesLeft: Int = 16
 
-        /// Checks the families in ascending order, and stops without an error at the deadline.
-        static func run(on file: LMDBFile, until deadline: ContinuousClock.Instant) throws(EngineError) {
+        /// Checks the families in ascending order, and stops without an error at the deadline or after `bytesMax`.
+        static func run(on file: LMDBFile, until deadline: ContinuousClock.Instant, bytesMax: UInt64)
+            throws(EngineError)
+        {
             var check: LMDBTreeCheck = LMDBTreeCheck(file, deadline)
             try check.checkFreePages()
+            check.bytesLeft = bytesMax
             try check.checkDatabases()
         }
 
@@ -73,7 +77,7 @@
             try check(Tree(file.meta, at: Self.freeTreeOffset), of: .freePages, named: "the free list")
             // Every commit frees the previous root. A mismatch means that the older meta page passes for the newer one.
             let transaction: UInt64 = file.meta.number(Layout.transaction, as: UInt64.self)
-            guard isTimedOut || lastFreeingTransaction ?? transaction == transaction else {
+            guard isOverBudget || lastFreeingTransaction ?? transaction == transaction else {
                 throw file.damage("the free list does not belong to transaction \(transaction)")
             }
         }
@@ -100,7 +104,7 @@
                 tree.pageCounts.allSatisfy({ $0 <= file.lastPage })
             else { throw file.damage("the header of \(name) is invalid") }
             let entries: Int = tree.depth == 0 ? 0 : try visit(tree.root, tree.depth, contents, from: nil, to: nil)
-            guard isTimedOut || entries == tree.entries else {
+            guard isOverBudget || entries == tree.entries else {
                 throw file.damage("\(name) has \(entries) rows instead of \(tree.entries)")
             }
         }
@@ -120,7 +124,8 @@
             let page: [UInt8] = try file.read(number, count: count)
             guard page.number(0, as: UInt64.self) == number, page.number(Layout.pageFlags, as: UInt16.self) == flags
             else { throw invalid(number) }
-            if ContinuousClock.now >= deadline { isTimedOut = true }
+            bytesLeft -= min(bytesLeft, UInt64(count))
+            if bytesLeft == 0 || ContinuousClock.now >= deadline { isOverBudget = true }
             return page
         }
 
@@ -128,7 +133,7 @@
         private mutating func visit(
             _ number: UInt64, _ depth: UInt16, _ contents: Contents, from lower: Key?, to upper: Key?
         ) throws(EngineError) -> Int {
-            guard !isTimedOut else { return 0 }
+            guard !isOverBudget else { return 0 }
             let isLeaf: Bool = depth == 1
             let page: UnsafeMutableRawBufferPointer = .allocate(byteCount: file.pageBytes, alignment: 8)
             defer { page.deallocate() }
@@ -140,7 +145,7 @@
                 contents == .freePages || Self.areSorted(nodes.dropFirst(isLeaf ? 0 : 1), from: lower, to: upper)
             else { throw invalid(number) }
             if isLeaf {
-                for node in nodes where !isTimedOut { try checkRow(node, contents, page: number) }
+                for node in nodes where !isOverBudget { try checkRow(node, contents, page: number) }
                 return nodes.count
             }
             var rows: Int = 0
@@ -207,6 +212,7 @@
             guard pages * file.pageBytes >= Layout.pageHeader + node.size,
                 (1..<pages).allSatisfy({ claim(first + UInt64($0)) })
             else { throw invalid(first) }
+            bytesLeft -= min(bytesLeft, UInt64(pages * file.pageBytes))
             return try file.read(first, skipping: Layout.pageHeader, count: node.size)
         }
 

@@ -10,46 +10,54 @@ extension EngineKind {
 
     /// Verifies a directory that has been written before, then opens it for writing. A refusal changes no file.
     ///
-    /// - Parameter validate: the caller's own checks. It must not keep the engine or a snapshot.
+    /// - Parameters:
+    ///   - pageCheckBytes: how much of an LMDB or SQLite file to check at most.
+    ///   - validate: the caller's own checks. It must not keep the engine or a snapshot.
     package func openVerified(
-        _ directory: String, validate: (any StorageEngine) throws(EngineError) -> Void = { _ in }
+        _ directory: String, tuning: EngineTuning = EngineTuning(), pageCheckBytes: UInt64 = 32 << 20,
+        validate: (any StorageEngine) throws(EngineError) -> Void = { _ in }
     ) throws(EngineError) -> any StorageEngine {
         guard self != .memory else { return try open(directory) }
         do throws(EngineError) {
-            let reader: any StorageEngine = try openCheckingPages(directory, scratch: "\(directory)/verifying")
+            let reader: any StorageEngine = try openCheckingPages(
+                directory, scratch: "\(directory)/verifying", bytesMax: pageCheckBytes)
             defer { try? reader.close() }
             try validate(reader)
             #if RocksDB
                 if let recovery = (reader as? RocksDBEngine)?.recovery {
                     try reader.close()
-                    return try RocksDBEngine(path: directory, readOnly: false, verified: recovery)
+                    return try RocksDBEngine(path: directory, readOnly: false, verified: recovery, tuning: tuning)
                 }
             #endif
         } catch {
             throw error.addingRemedy
         }
-        return try open(directory)
+        return try open(directory, tuning: tuning)
     }
 
     /// Opens read-only, and checks the page structure of an engine that has no page checksums.
     ///
     /// - Parameter scratch: a path for temporary hard links; by default they go to `TMPDIR`.
-    package func openCheckingPages(_ directory: String, scratch: String? = nil) throws(EngineError) -> any StorageEngine
+    package func openCheckingPages(_ directory: String, scratch: String? = nil, bytesMax: UInt64 = .max)
+        throws(EngineError) -> any StorageEngine
     {
         #if LMDB
             if self == .lmdb {
-                try LMDBFile.check(directory: directory, isWritten: false, treesUntil: .now + Self.pageCheckTime)
+                try LMDBFile.check(
+                    directory: directory, isWritten: false, treesUntil: .now + Self.pageCheckTime, bytesMax: bytesMax)
             }
         #endif
         #if SQLite
             if self == .sqlite {
                 let engine: SQLiteEngine = try SQLiteEngine(
                     path: directory, readOnly: true, busyTimeout: SQLiteConnection.busyTimeout, scratchPath: scratch)
-                try SQLiteIntegrity.check(engine.file, until: .now + Self.pageCheckTime)
+                try SQLiteIntegrity.check(engine.file, until: .now + Self.pageCheckTime, bytesMax: bytesMax)
                 return engine
             }
         #endif
-        return try open(directory, readOnly: true)
+        var tuning: EngineTuning = EngineTuning()
+        tuning.readsAhead = bytesMax == .max
+        return try open(directory, readOnly: true, tuning: tuning)
     }
 }
 

@@ -4,7 +4,7 @@
     package import Synchronization
 
     /// RocksDB under the engine protocol: one database, one real column family for each family.
-    public final class RocksDBEngine: StorageEngine {
+    public final class RocksDBEngine: StorageEngine, CompactableEngine {
         private struct State {
             var database: RocksDatabase?
             var families: FamilyMap<RocksFamily> = FamilyMap()
@@ -34,6 +34,7 @@
         private let manifest: Mutex<RocksManifest>
         let recovery: RocksOptions.Recovery
         package let space: Mutex<RocksSpace>
+        private let compactor: RocksDBCompactor
 
         public var kind: EngineKind { .rocksdb }
         public var capabilities: EngineCapabilities {
@@ -41,16 +42,17 @@
             // process (Debian builds RocksDB with assertions).
             EngineCapabilities(
                 formats: [ChunkFormat.rocksdb, ChunkFormat.portable],
-                headroomBytes: UInt64(RocksOptions.familyBufferBytes) * 4, snapshotsMayLinger: true)
+                headroomBytes: compactor.floorBytes + 16 << 20, snapshotsMayLinger: true)
         }
 
         public convenience init(path: String, readOnly: Bool = false) throws(EngineError) {
-            try self.init(path: path, readOnly: readOnly, verified: nil)
+            try self.init(path: path, readOnly: readOnly, verified: nil, tuning: EngineTuning())
         }
 
         /// - Parameter verified: the `recovery` of a read-only engine on the same files. It saves one replay of the WAL.
-        init(path: String, readOnly: Bool, verified: RocksOptions.Recovery?) throws(EngineError) {
-            let opened: RocksOpening = try readOnly ? .verified(path) : .writable(path, recovery: verified)
+        init(path: String, readOnly: Bool, verified: RocksOptions.Recovery?, tuning: EngineTuning) throws(EngineError) {
+            let opened: RocksOpening =
+                try readOnly ? .verified(path) : .writable(path, recovery: verified, tuning: tuning)
             recovery = opened.recovery
             self.path = path
             isReadOnly = readOnly
@@ -77,10 +79,14 @@
             let reached = rocksdb_get_latest_sequence_number(opened.database.raw)
             progress = Mutex(Progress(synced: mark.found, uncovered: reached > mark.found ? reached : 0))
             manifest = Mutex(RocksManifest(directory: path))
-            space = Mutex(RocksSpace(path: path))
+            let floorBytes: UInt64 = UInt64(max(tuning.writeBufferBytes, 40 << 20)) + 8 << 20
+            space = Mutex(RocksSpace(path: path, floorBytes: floorBytes))
+            compactor = RocksDBCompactor(path: path, floorBytes: floorBytes)
+            if !readOnly { compactor.start(opened.database, opened.families.map(\.family)) }
         }
 
         deinit {
+            compactor.stop()
             rocksdb_writeoptions_destroy(buffered.value)
             rocksdb_writeoptions_destroy(synced.value)
             manifest.withLock { $0.close() }
@@ -126,7 +132,9 @@
                 rocksdb_create_column_family(database.raw, database.options, Self.name(family), $0)
             }
             guard let raw else { throw .io(place: path, errno: 0) }
-            state.withLock { $0.families[family] = RocksFamily(raw: raw, database: database) }
+            let handle: RocksFamily = RocksFamily(raw: raw, database: database)
+            state.withLock { $0.families[family] = handle }
+            compactor.add(handle)
         }
 
         public func dropFamily(_ family: FamilyID) throws(EngineError) {
@@ -182,6 +190,7 @@
         ) throws(EngineError) {
             try rocksCall("\(path): dropping \(family)") { rocksdb_drop_column_family(database.raw, handle.raw, $0) }
             state.withLock { $0.families[family] = nil }
+            compactor.remove(handle)
         }
 
         /// The files of a dropped family go with its last reader (`GradualRemoval`).
@@ -199,10 +208,16 @@
                     return
                 }
                 try space.withLock { (space) throws(EngineError) in try space.check(batch.byteCount) }
-                for operation in batch.operations where operation.kind == .deleteRange || operation.kind == .deleteToEnd
-                {
-                    families[operation.family]?.noteRangeDeletion()
+                var hasDeletes: Bool = false
+                for operation in batch.operations where operation.kind != .put {
+                    if operation.kind == .delete {
+                        families[operation.family]?.tombstones.withLock { $0.deletes += 1 }
+                        hasDeletes = true
+                    } else {
+                        families[operation.family]?.noteRangeDeletion()
+                    }
                 }
+                defer { if hasDeletes { compactor.schedule() } }
                 let log = LogMark.encode(progress.withLock { $0.synced })
                 // Used over and over: it keeps its room.
                 let raw = filled.withLock { filled in
@@ -253,7 +268,7 @@
             try state.withLock { (state) throws(EngineError) -> RocksSnapshot in
                 guard let database = state.database else { throw .closed }
                 if let poison = state.poison { throw .poisoned(poison) }
-                return RocksSnapshot(database, state.families)
+                return RocksSnapshot(database, state.families, compactor)
             }
         }
 
@@ -340,13 +355,10 @@
         public func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
             let (database, families) = try opened()
             guard let handle = families[family] else { throw .familyMissing(family) }
-            func property(_ name: String) -> UInt64 {
-                var value: UInt64 = 0
-                return rocksdb_property_int_cf(database.raw, handle.raw, name, &value) == 0 ? value : 0
-            }
             return FamilyStatistics(
-                keys: property("rocksdb.estimate-num-keys"),
-                bytes: property("rocksdb.estimate-live-data-size") + property("rocksdb.cur-size-all-mem-tables"))
+                keys: database.property("estimate-num-keys", of: handle),
+                bytes: database.property("estimate-live-data-size", of: handle)
+                    + database.property("cur-size-all-mem-tables", of: handle))
         }
 
         public func statistics() throws(EngineError) -> EngineStatistics {
@@ -373,16 +385,27 @@
             }
         }
 
+        package var rewriteBlocksWrites: Bool { false }
+        package var skippedTombstones: Int { compactor.skipped }
+
+        package func rewrite(_ progress: CompactionProgress) throws(EngineError) {
+            _ = try opened()
+            try compactor.compactAll(progress)
+        }
+
         public func close() throws(EngineError) {
             guard state.withLock({ $0.database != nil }) else { return }
             defer {
+                compactor.stop()
                 state.withLock { state in
                     state.families = FamilyMap()
                     state.always = nil
                     state.database = nil
                 }
             }
-            if !isReadOnly, state.withLock({ $0.poison }) == nil { try sync() }
+            guard !isReadOnly, state.withLock({ $0.poison }) == nil else { return }
+            try sync()
+            compactor.shortenRecovery()
         }
     }
 

@@ -43,6 +43,12 @@
             self.cache = cache
         }
 
+        /// An integer property of a family, or 0.
+        func property(_ name: String, of family: RocksFamily) -> UInt64 {
+            var value: UInt64 = 0
+            return rocksdb_property_int_cf(raw, family.raw, "rocksdb.\(name)", &value) == 0 ? value : 0
+        }
+
         deinit {
             rocksdb_close(raw)
             rocksdb_options_destroy(options)
@@ -57,6 +63,7 @@
         let number: UInt32
         private let database: RocksDatabase
         private let rangeDeletions: Atomic<Bool>
+        let tombstones: Mutex<RocksDBTombstones>
 
         init(raw: OpaquePointer, database: RocksDatabase) {
             self.raw = raw
@@ -65,7 +72,12 @@
             let properties: UnsafeMutablePointer<CChar>? = rocksdb_property_value_cf(
                 database.raw, raw, "rocksdb.aggregated-table-properties")
             defer { rocksdb_free(properties) }
-            rangeDeletions = Atomic(properties.map { !String(cString: $0).contains("# range deletions=0;") } ?? true)
+            let fields: [Substring] = properties.map { String(cString: $0).split(separator: ";") } ?? []
+            func count(_ name: String) -> UInt64? {
+                fields.first { $0.hasPrefix(" # \(name)=") }?.split(separator: "=").last.flatMap { UInt64($0) }
+            }
+            rangeDeletions = Atomic(count("range deletions") != 0)
+            tombstones = Mutex(RocksDBTombstones(deletes: count("deletions") ?? 0))
         }
 
         /// False only if no table and no memtable of this family holds a range deletion.
@@ -79,17 +91,11 @@
 
     /// Each choice has its reason, and the figure that it changed, in docs/internals/storage.md.
     package enum RocksOptions {
-        /// All families share this budget of memory for writes; the largest is flushed when it is used up.
-        package static let writeBufferBudgetBytes = 40 << 20
-        /// A busy family flushes at this size.
-        package static let familyBufferBytes = 16 << 20
+
         /// What a family takes with its first row. RocksDB would take 1 MiB, and most shards are idle most of the
         /// time.
         package static let arenaBlockBytes = 64 << 10
-        package static let blockCacheBytes = 64 << 20
-        /// Beyond this the families that pin the oldest log file are flushed.
-        package static let logBytesMax: UInt64 = 128 << 20
-        package static let openFilesMax: Int32 = 512
+        package static let blockCacheBytes: Int = EngineTuning().blockCacheBytes
         /// How often a flush or compaction lists the directory when it ends, and removes what belongs to nothing. It does
         /// so under a lock of the database.
         package static let leftoverScanMicroseconds: UInt64 = 1_000_000
@@ -99,14 +105,59 @@
         /// compacted.
         private static let movingBlockBytes = 16 << 10
 
+        /// The newest table format that RocksDB 7.8 reads. Later releases default to newer ones.
+        private static let tableFormat: Int32 = 5
+        private static let xxh3Checksum: CChar = 4
+
+        static var optimizations: String {
+            "the RocksDB 7.8 optimizations (tree memtable, padded WAL, no OPTIONS file) are "
+                + (flotilla_rocksdb_is_tuned() ? "on" : "off") + " with \(String(cString: flotilla_rocksdb_version()))"
+        }
+
+        /// Shards have at least 16 MiB, so that the unpartitioned filters of older tables fit into them.
+        static func makeCache(bytes: Int) -> OpaquePointer {
+            let options: OpaquePointer = rocksMade(rocksdb_lru_cache_options_create())
+            defer { rocksdb_lru_cache_options_destroy(options) }
+            rocksdb_lru_cache_options_set_capacity(options, bytes)
+            rocksdb_lru_cache_options_set_num_shard_bits(options, Int32((1...6).last { bytes >> $0 >= 16 << 20 } ?? 0))
+            return rocksMade(rocksdb_cache_create_lru_opts(options))
+        }
+
+        /// Filters and indexes are partitioned: a cache miss reads 4 KiB of them, whatever the size of the table.
+        private static func makeTableOptions() -> OpaquePointer {
+            let table: OpaquePointer = rocksMade(rocksdb_block_based_options_create())
+            rocksdb_block_based_options_set_format_version(table, tableFormat)
+            rocksdb_block_based_options_set_checksum(table, xxh3Checksum)
+            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(filterBits))
+            rocksdb_block_based_options_set_index_type(
+                table, Int32(rocksdb_block_based_table_index_type_two_level_index_search))
+            rocksdb_block_based_options_set_partition_filters(table, 1)
+            return table
+        }
+
+        private static func apply(_ tuning: EngineTuning, to options: OpaquePointer) {
+            let (buffers, overrides): (Int, [EngineOption: Int]) = (tuning.writeBufferBytes, tuning.overrides)
+            rocksdb_options_set_db_write_buffer_size(options, buffers)
+            rocksdb_options_set_write_buffer_size(options, max(min(16 << 20, buffers * 2 / 5), buffers / 4))
+            rocksdb_options_set_arena_block_size(options, min(arenaBlockBytes, buffers / 512))
+            rocksdb_options_set_max_total_wal_size(options, UInt64(overrides[.walBytes] ?? max(128 << 20, 2 * buffers)))
+            // Families share their write buffers, so each flush is small compared with the level below.
+            rocksdb_options_set_level0_file_num_compaction_trigger(options, Int32(overrides[.level0Files] ?? 8))
+            rocksdb_options_set_max_bytes_for_level_base(
+                options, UInt64(overrides[.levelBytes] ?? max(256 << 20, 2 * buffers)))
+            rocksdb_options_set_target_file_size_base(options, UInt64(overrides[.tableBytes] ?? 64 << 20))
+            rocksdb_options_set_max_open_files(options, Int32(tuning.openFiles))
+            rocksdb_options_set_max_background_jobs(options, Int32(tuning.backgroundJobs))
+            rocksdb_options_set_max_subcompactions(options, UInt32(overrides[.subcompactions] ?? 1))
+        }
+
         /// Those of a database, for tables that are written beside it. The caller destroys them.
         static func forTablesInMotion(_ base: OpaquePointer) -> OpaquePointer {
             let options = rocksMade(rocksdb_options_create_copy(base))
-            let table = rocksMade(rocksdb_block_based_options_create())
+            let table: OpaquePointer = makeTableOptions()
             defer { rocksdb_block_based_options_destroy(table) }
             rocksdb_block_based_options_set_no_block_cache(table, 1)
             rocksdb_block_based_options_set_block_size(table, movingBlockBytes)
-            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(filterBits))
             rocksdb_options_set_block_based_table_factory(options, table)
             return options
         }
@@ -122,20 +173,16 @@
         package static func make(cache: OpaquePointer) -> OpaquePointer { make(cache: cache, .tolerateTail) }
 
         static func make(
-            cache: OpaquePointer, _ recovery: Recovery, readOnly: Bool = false, compress: Bool = true
+            cache: OpaquePointer, _ recovery: Recovery, readOnly: Bool = false, compress: Bool = true,
+            tuning: EngineTuning = EngineTuning()
         ) -> OpaquePointer {
             let options = rocksMade(rocksdb_options_create())
             rocksdb_options_set_create_if_missing(options, readOnly ? 0 : 1)
-            rocksdb_options_set_db_write_buffer_size(options, writeBufferBudgetBytes)
-            rocksdb_options_set_write_buffer_size(options, familyBufferBytes)
-            rocksdb_options_set_arena_block_size(options, arenaBlockBytes)
+            apply(tuning, to: options)
+            // Compacts a table with a long run of tombstones, even if they are a small part of its family.
+            rocksdb_options_add_compact_on_deletion_collector_factory(options, 32_768, 30_000)
             _ = flotilla_use_tree_memtable(options)
             flotilla_use_file_system(options) { $0.map { GradualRemoval.remove(String(cString: $0)) } ?? false }
-            rocksdb_options_set_max_total_wal_size(options, logBytesMax)
-            // Families share their memory and their log, so what they flush is small beside what it is merged with.
-            rocksdb_options_set_level0_file_num_compaction_trigger(options, 8)
-            rocksdb_options_set_max_open_files(options, openFilesMax)
-            rocksdb_options_set_max_background_jobs(options, 2)
             rocksdb_options_set_keep_log_file_num(options, 2)
             rocksdb_options_set_info_log_level(options, 2)
             // What flushes and compactions write goes out evenly: a log that is synced meanwhile would wait for all of it.
@@ -157,9 +204,9 @@
                 options, Int32(compress ? rocksdb_lz4_compression : rocksdb_no_compression))
             // No readahead of whole files at open, so that opening with many families stays fast.
             rocksdb_options_set_skip_stats_update_on_db_open(options, 1)
-            let table = rocksMade(rocksdb_block_based_options_create())
+            let table: OpaquePointer = makeTableOptions()
             rocksdb_block_based_options_set_block_cache(table, cache)
-            rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(filterBits))
+            rocksdb_block_based_options_set_block_size(table, tuning.overrides[.blockBytes] ?? 4_096)
             rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1)
             rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1)
             rocksdb_options_set_block_based_table_factory(options, table)

@@ -30,10 +30,12 @@
         }
 
         /// - Parameter recovery: the mode that `verified` chose, if the caller has already run it.
-        static func writable(_ path: String, recovery: RocksOptions.Recovery?) throws(EngineError) -> RocksOpening {
-            if let recovery { return try open(path, readOnly: false, recovery) }
+        static func writable(_ path: String, recovery: RocksOptions.Recovery?, tuning: EngineTuning) throws(EngineError)
+            -> RocksOpening
+        {
+            if let recovery { return try open(path, readOnly: false, recovery, tuning) }
             let chosen: RocksOptions.Recovery = try isNew(path) ? .tolerateTail : verified(path).recovery
-            return try open(path, readOnly: false, chosen)
+            return try open(path, readOnly: false, chosen, tuning)
         }
 
         /// Without `CURRENT`, RocksDB creates a new database and deletes the existing tables as obsolete. A first start writes
@@ -52,7 +54,7 @@
             _ path: String, _ recovery: RocksOptions.Recovery, synced: UInt64, cause: String?
         ) throws(EngineError) -> RocksOpening {
             let opened: RocksOpening
-            do throws(EngineError) { opened = try open(path, readOnly: true, recovery) } catch {
+            do throws(EngineError) { opened = try open(path, readOnly: true, recovery, EngineTuning()) } catch {
                 guard case .corruption = error, let cause else { throw error }
                 throw .corruption(place: cause)
             }
@@ -83,23 +85,23 @@
         }
 
         private static func open(
-            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery
+            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, _ tuning: EngineTuning
         ) throws(EngineError) -> RocksOpening {
             do throws(EngineError) {
-                return try open(path, readOnly: readOnly, recovery, compress: true)
+                return try open(path, readOnly: readOnly, recovery, tuning, compress: true)
             } catch {
                 // A library that was built without LZ4 says so here.
                 guard case .io(let place, _) = error, place.contains("ompression") else { throw error }
-                return try open(path, readOnly: readOnly, recovery, compress: false)
+                return try open(path, readOnly: readOnly, recovery, tuning, compress: false)
             }
         }
 
         private static func open(
-            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, compress: Bool
+            _ path: String, readOnly: Bool, _ recovery: RocksOptions.Recovery, _ tuning: EngineTuning, compress: Bool
         ) throws(EngineError) -> RocksOpening {
-            let cache = rocksMade(rocksdb_cache_create_lru(RocksOptions.blockCacheBytes))
+            let cache = RocksOptions.makeCache(bytes: tuning.blockCacheBytes)
             let options = RocksOptions.make(
-                cache: cache, recovery, readOnly: readOnly, compress: compress)
+                cache: cache, recovery, readOnly: readOnly, compress: compress, tuning: tuning)
             do throws(EngineError) {
                 let names = try listFamilies(options, path)
                 let opened = try open(options, path, names, readOnly: readOnly)

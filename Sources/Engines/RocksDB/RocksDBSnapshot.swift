@@ -1,4 +1,5 @@
 #if RocksDB
+    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
     internal import Synchronization
 
@@ -7,9 +8,11 @@
         private let families: FamilyMap<RocksFamily>
         private let snapshot: OpaquePointer
         fileprivate let options: OpaquePointer
+        fileprivate let compactor: RocksDBCompactor
         fileprivate let isClosed = Atomic<Bool>(false)
 
-        init(_ database: RocksDatabase, _ families: FamilyMap<RocksFamily>) {
+        init(_ database: RocksDatabase, _ families: FamilyMap<RocksFamily>, _ compactor: RocksDBCompactor) {
+            self.compactor = compactor
             self.database = database
             self.families = families
             snapshot = rocksdb_create_snapshot(database.raw)
@@ -111,8 +114,10 @@
         private let reverse: Bool
         private let contents: CursorContents
         private(set) var valueBytesRead = 0
-        /// The row under the iterator has been shown. It goes on when the next one is wanted: that may read megabytes.
-        private var isShown = false
+        /// RocksDB keeps pointers to both bounds.
+        private let bounds: UnsafeMutableRawBufferPointer
+        private var isPositioned: Bool = false
+        private var isFinished: Bool
 
         init(
             _ family: RocksFamily, database: RocksDatabase, snapshot: OpaquePointer, owner: RocksSnapshot,
@@ -134,31 +139,23 @@
             if upper == nil { rocksdb_readoptions_set_fill_cache(options, 0) }
             if upper == nil, lower.isEmpty { rocksdb_readoptions_set_readahead_size(options, 1 << 20) }
             rocksdb_readoptions_set_ignore_range_deletions(options, 1)
-            iterator = rocksdb_create_iterator_cf(database.raw, options, family.raw)
-            if reverse {
-                if let upper {
-                    // The last key below `upper`: at or before it, and one back if it is `upper` itself.
-                    upper.withUnsafeBytes { rocksdb_iter_seek_for_prev(iterator, $0.chars, $0.count) }
-                    if rocksdb_iter_valid(iterator) != 0, compareKeys(key, upper) >= 0 { rocksdb_iter_prev(iterator) }
-                } else {
-                    rocksdb_iter_seek_to_last(iterator)
-                }
-            } else if lower.isEmpty {
-                rocksdb_iter_seek_to_first(iterator)
-            } else {
-                lower.withUnsafeBytes { rocksdb_iter_seek(iterator, $0.chars, $0.count) }
+            // Without bounds, RocksDB would skip any number of tombstones beyond them in search of a live row.
+            let bounds: UnsafeMutableRawBufferPointer = .allocate(
+                byteCount: lower.count + (upper?.count ?? 0), alignment: 1)
+            bounds.copyBytes(from: lower + (upper ?? []))
+            self.bounds = bounds
+            isFinished = upper.map { compareKeys(lower, $0) >= 0 } ?? false
+            if !isFinished, let start = UnsafeRawBufferPointer(bounds).chars {
+                if !lower.isEmpty { rocksdb_readoptions_set_iterate_lower_bound(options, start, lower.count) }
+                if let upper { rocksdb_readoptions_set_iterate_upper_bound(options, start + lower.count, upper.count) }
             }
+            iterator = rocksdb_create_iterator_cf(database.raw, options, family.raw)
         }
 
         deinit {
             rocksdb_iter_destroy(iterator)
             rocksdb_readoptions_destroy(options)
-        }
-
-        private var key: [UInt8] {
-            var count = 0
-            let bytes = rocksdb_iter_key(iterator, &count)
-            return Array(UnsafeRawBufferPointer(start: bytes, count: count))
+            bounds.deallocate()
         }
 
         /// A key's block has its value too, which was read with it; this copies nothing.
@@ -191,23 +188,32 @@
         /// Moves to the next row within the bounds and returns its key.
         @inline(__always)
         private func advance() throws(EngineError) -> UnsafeRawBufferPointer? {
-            if isShown {
-                isShown = false
-                if reverse { rocksdb_iter_prev(iterator) } else { rocksdb_iter_next(iterator) }
+            if isFinished { return nil }
+            let skippedBefore: UInt64 = flotilla_rocksdb_skipped_tombstones()
+            switch (isPositioned, reverse) {
+            case (false, false): rocksdb_iter_seek_to_first(iterator)
+            case (false, true): rocksdb_iter_seek_to_last(iterator)
+            case (true, false): if rocksdb_iter_valid(iterator) != 0 { rocksdb_iter_next(iterator) }
+            case (true, true): if rocksdb_iter_valid(iterator) != 0 { rocksdb_iter_prev(iterator) }
             }
-            guard rocksdb_iter_valid(iterator) != 0 else {
+            isPositioned = true
+            var key: UnsafeRawBufferPointer?
+            if rocksdb_iter_valid(iterator) != 0 {
+                var count: Int = 0
+                key = UnsafeRawBufferPointer(start: rocksdb_iter_key(iterator, &count), count: count)
+            } else {
                 try rocksCall("reading a range") { rocksdb_iter_get_error(iterator, $0) }
-                return nil
+                isFinished = true
             }
-            var keyCount = 0
-            let keyBytes = UnsafeRawBufferPointer(start: rocksdb_iter_key(iterator, &keyCount), count: keyCount)
-            let isOver =
-                reverse
-                ? lower.withUnsafeBytes { compareKeys(keyBytes, $0) < 0 }
-                : upper.map { $0.withUnsafeBytes { compareKeys(keyBytes, $0) >= 0 } } ?? false
-            if isOver { return nil }
-            isShown = true
-            return keyBytes
+            let skipped: Int = Int(flotilla_rocksdb_skipped_tombstones() - skippedBefore)
+            if skipped >= ScanDebt.reportMin { report(skipped, upTo: key.map { Array($0) }) }
+            return key
+        }
+
+        private func report(_ skipped: Int, upTo key: [UInt8]?) {
+            let range: RocksDBTombstones.KeyRange =
+                reverse ? .init(lower: key ?? lower, upper: upper) : .init(lower: lower, upper: key ?? upper)
+            owner.compactor.noteSkipped(skipped, in: range, of: family)
         }
     }
 #endif

@@ -13,7 +13,7 @@
         private var written = 0
         private var isClose = true
 
-        package init(path: String, floorBytes: UInt64 = UInt64(RocksOptions.familyBufferBytes) * 3) {
+        package init(path: String, floorBytes: UInt64 = 48 << 20) {
             self.path = path
             self.floorBytes = floorBytes
         }

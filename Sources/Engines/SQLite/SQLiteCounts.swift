@@ -1,8 +1,7 @@
 #if SQLite
     internal import Synchronization
 
-    /// How large families were when they were last counted. SQLite can tell only by reading the whole table, so a count
-    /// serves until a twentieth of the rows may have changed.
+    /// Caches each family's size estimate until a twentieth of its rows may have changed.
     package final class SQLiteCounts: Sendable {
         package init() {}
 

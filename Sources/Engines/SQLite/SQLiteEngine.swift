@@ -35,6 +35,7 @@
         private let steps = SQLiteSteps()
         private let readers: SQLiteReaders
         private let counts = SQLiteCounts()
+        let compactor: OverlayCompactor = OverlayCompactor()
         private let fault = SQLiteFault()
         private let log: SQLiteLog
         private let checkpointer: SQLiteCheckpointer?
@@ -57,7 +58,7 @@
         /// - Parameter busyTimeout: how long a write waits for another connection's, in milliseconds.
         package init(
             path: String, readOnly: Bool = false, busyTimeout: Int32, journal: JournalShape = journalShape,
-            scratchPath: String? = nil
+            scratchPath: String? = nil, tuning: EngineTuning = EngineTuning()
         ) throws(EngineError) {
             let journal = journal.on(path)
             waiting = Mutex(Waiting(overlay: Overlay(journal)))
@@ -78,7 +79,8 @@
                 if !readOnly { try Self.configure(writer, isNew: isNew) }
                 sqlite3_busy_timeout(writer.raw, busyTimeout)
                 try writer.execute("PRAGMA cell_size_check = ON")
-                try writer.execute("PRAGMA cache_size = -32768")
+                // `VACUUM` opens a second cache of this size.
+                try writer.execute("PRAGMA cache_size = -\(min(tuning.blockCacheBytes / 2, 256 << 20) >> 10)")
                 tables = try Self.listTables(writer)
             } catch {
                 if let scratch { removeTree(scratch, itself: true) }
@@ -90,7 +92,7 @@
             var initial = State(writer: writer, families: Set(families))
             initial.dropped = tables.filter { $0.hasPrefix(Self.droppedPrefix) }
             initial.dropSerial = initial.dropped.compactMap { Int($0.dropFirst(Self.droppedPrefix.count)) }.max() ?? 0
-            readers = SQLiteReaders(file: file)
+            readers = SQLiteReaders(file: file, tuning: tuning)
             if readOnly {
                 checkpointer = nil
             } else {
@@ -102,6 +104,8 @@
             }
             state = Mutex(initial)
             if initial.families.contains(Journal.family) { try readJournal(journal) }
+            waiting.withLock { $0.overlay.compactor = compactor }
+            if !readOnly { compactor.start { [weak self] in try self?.applyOverlay() } }
         }
 
         private func readJournal(_ shape: JournalShape) throws(EngineError) {
@@ -297,7 +301,7 @@
         /// The last row of a slice.
         private enum SliceEnd { case key([UInt8]), number(Int64) }
 
-        private static func isWithoutRowID(_ table: String, _ writer: SQLiteConnection) throws(EngineError) -> Bool {
+        static func isWithoutRowID(_ table: String, _ writer: SQLiteConnection) throws(EngineError) -> Bool {
             // By its words: the pragma that says so is of SQLite 3.37.
             try writer.integer(
                 "SELECT count(*) FROM sqlite_master WHERE name = '\(table)' AND sql LIKE '%WITHOUT ROWID%'") != 0
@@ -482,7 +486,9 @@
             let table = Self.table(family)
             do throws(EngineError) {
                 let inFile = try counts.statistics(of: family) { () throws(EngineError) in
-                    FamilyStatistics(
+                    try connection.beginReading()
+                    if let estimate = try SQLiteTableSize.estimate(table, connection) { return estimate }
+                    return FamilyStatistics(
                         keys: UInt64(try connection.integer("SELECT count(*) FROM \(table)")),
                         bytes: UInt64(
                             try connection.integer("SELECT coalesce(sum(length(k) + length(v)), 0) FROM \(table)")))
@@ -520,15 +526,37 @@
             }
         }
 
+        func applyOverlay() throws(EngineError) {
+            try sync()
+            try placeJournal()
+        }
+
+        func vacuum(_ progress: CompactionProgress) throws(EngineError) {
+            try locked { (writer, state) throws(EngineError) in
+                // Leaves the connection in synchronous mode.
+                try settle(WriteBatch(), writer, &state, synced: true)
+                do throws(EngineError) { try SQLiteVacuum(progress, steps).run(on: writer, in: path) } catch {
+                    if error != .closed { fault.note(error) }
+                    throw error
+                }
+                log.noteSync(frames: writer.logFrames)
+            }
+        }
+
         public func compact() throws(EngineError) {
             try placeJournal()
+            _ = try truncateWAL()
+        }
+
+        /// Returns false if a snapshot prevents it.
+        func truncateWAL() throws(EngineError) -> Bool {
             try locked { (writer, state) throws(EngineError) in
                 if !overlay.isDurable { try commit(overlay.flushing(), writer, &state, synced: false) }
                 // Open snapshots keep the log from being cut; waiting for them would hold up every writer.
-                guard log.willReset() else { return }
+                guard log.willReset() else { return false }
                 sqlite3_busy_timeout(writer.raw, 0)
                 defer { sqlite3_busy_timeout(writer.raw, busyTimeout) }
-                do throws(EngineError) { try writer.execute("PRAGMA wal_checkpoint(TRUNCATE)") } catch {
+                do throws(EngineError) { return try writer.integer("PRAGMA wal_checkpoint(TRUNCATE)") == 0 } catch {
                     fault.note(error)
                     throw error
                 }
@@ -536,6 +564,7 @@
         }
 
         public func close() throws(EngineError) {
+            compactor.stop()
             guard state.withLock({ $0.writer != nil }) else { return }
             defer {
                 checkpointer?.stop()

@@ -10,9 +10,15 @@
 
         private let file: String
         private let state = Mutex(State())
-        private static let idleMax = 8
+        private let idleMax: Int
+        private let cacheKibibytes: Int
 
-        init(file: String) { self.file = file }
+        /// The connections share half of the cache. Four of them are for apply, status and exports.
+        init(file: String, tuning: EngineTuning) {
+            self.file = file
+            idleMax = tuning.readThreads + 4
+            cacheKibibytes = (tuning.blockCacheBytes / 2 / idleMax) >> 10
+        }
 
         var isClosed: Bool { state.withLock { $0.isClosed } }
 
@@ -20,14 +26,14 @@
             if let idle = state.withLock({ $0.idle.popLast() }) { return idle }
             let connection = try SQLiteConnection(path: file, readOnly: true)
             try connection.execute("PRAGMA cell_size_check = ON")
-            try connection.execute("PRAGMA cache_size = -8192")
+            try connection.execute("PRAGMA cache_size = -\(cacheKibibytes)")
             return connection
         }
 
         func give(_ connection: SQLiteConnection) {
             connection.endReading()
             state.withLock { state in
-                if !state.isClosed, state.idle.count < Self.idleMax { state.idle.append(connection) }
+                if !state.isClosed, state.idle.count < idleMax { state.idle.append(connection) }
             }
         }
 

@@ -22,6 +22,7 @@ public final class NodeLoop: Sendable {
     let clock = Lane()
     let writer = Lane()
     let reader = Lane()
+    let readerPool: ReaderPool?
     let herald = Lane()
     let chores: Chores
     /// The writer tries again and again for want of room.
@@ -46,7 +47,18 @@ public final class NodeLoop: Sendable {
     ///   - families: has been swept (`FamilyTable.sweepUnmapped`).
     ///   - spareFamilies: made ahead of need, to begin with (`FamilyTable.stock`). On RocksDB each costs the processor 4 ms.
     /// - Throws: `io` if the system has no thread left.
-    public init(engine: any StorageEngine, families: FamilyTable, spareFamilies: Int = 4) throws(EngineError) {
+    public convenience init(engine: any StorageEngine, families: FamilyTable, spareFamilies: Int = 4)
+        throws(EngineError)
+    {
+        try self.init(engine: engine, families: families, spareFamilies: spareFamilies, readThreads: nil)
+    }
+
+    /// With `readThreads`, client reads run on a pool of up to `max` threads and complete in any order. It uses `busy`
+    /// threads while no read blocks.
+    package init(
+        engine: any StorageEngine, families: FamilyTable, spareFamilies: Int, readThreads: (max: Int, busy: Int)?
+    ) throws(EngineError) {
+        readerPool = readThreads.map { ReaderPool(threadsMax: $0.max, busyThreads: $0.busy) }
         self.engine = engine
         self.families = families
         chores = Chores(engine, families, spareFamilies: spareFamilies)
@@ -56,6 +68,10 @@ public final class NodeLoop: Sendable {
             try start("reader") { [reader] in reader.run() }
             try start("herald") { [herald] in herald.run() }
             try start("chores") { [chores] in chores.run() }
+            if let readerPool {
+                try start("read-pool") { readerPool.work() }
+                try start("read-watchdog") { readerPool.watchdog.run() }
+            }
         } catch {
             stop()
             throw error
@@ -79,6 +95,7 @@ public final class NodeLoop: Sendable {
                 return state.groups
             }
             for group in groups { group.stop() }
+            readerPool?.close()
             for lane in [clock, writer, reader, herald, chores.lane] { lane.close() }
             while let thread = threads.popLast() { thread.join() }
         }

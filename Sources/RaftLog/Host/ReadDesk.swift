@@ -24,8 +24,8 @@ public struct ClientRead: Sendable {
     func refuse() { _ = answer(.busy) }
 }
 
-/// Answers reads that are confirmed, in their order: from memory as far as that goes, and the rest on a thread that may wait for
-/// the disk (decision 0042).
+/// Answers confirmed reads from the row cache, or else on a thread that may wait for the disk. They keep their order
+/// unless the loop has a `ReaderPool`.
 final class ReadDesk: Sendable {
     /// Rows that are read from memory in one go: others wait for that thread.
     private static let quickRowsMax = 8_192
@@ -40,9 +40,15 @@ final class ReadDesk: Sendable {
     private let waiting: Backlog<Reads>
     /// Batches of clients that the thread has yet to answer. Who overtook them might show an older value behind a newer one.
     private let unanswered = Atomic<Int>(0)
+    private let pool: ReaderPool?
+    /// Guards the two properties below.
+    private let monitor: Monitor = Monitor()
+    nonisolated(unsafe) private var readsInPool: Int = 0
+    nonisolated(unsafe) private var isClosed: Bool = false
 
     init(in loop: NodeLoop, _ layout: GroupLayout, cacheBytes: Int, seed: UInt64) {
         engine = loop.engine
+        pool = loop.readerPool
         waiting = Backlog(on: loop.reader)
         log = layout.log
         cache = Mutex(RowCache(bytesMax: cacheBytes, seed: seed))
@@ -68,6 +74,7 @@ final class ReadDesk: Sendable {
 
     /// Reads of clients; one call at a time. Never waits for the disk.
     func answer(_ reads: [ClientRead]) {
+        if let pool { return answer(reads, missesIn: pool) }
         var rest = reads[...]
         if unanswered.load(ordering: .acquiring) == 0 {
             let memory = ReadResult.ready(View(self, asOf: cache.withLock { $0.written }, over: nil))
@@ -76,6 +83,17 @@ final class ReadDesk: Sendable {
         guard !rest.isEmpty else { return }
         unanswered.add(1, ordering: .relaxed)
         if !waiting.post((rest, true)) { for read in rest { read.refuse() } }
+    }
+
+    private func answer(_ reads: [ClientRead], missesIn pool: ReaderPool) {
+        let memory: ReadResult = .ready(View(self, asOf: cache.withLock { $0.written }, over: nil))
+        let misses: [ClientRead] = reads.filter { !$0.answer(memory) }
+        guard !misses.isEmpty else { return }
+        let isOpen: Bool = monitor.withLock {
+            if !isClosed { readsInPool += misses.count }
+            return !isClosed
+        }
+        if isOpen { pool.post(misses, of: self) } else { for read in misses { read.refuse() } }
     }
 
     /// A read that gets the engine's own snapshot.
@@ -89,18 +107,49 @@ final class ReadDesk: Sendable {
 
     func open() { waiting.open { [self] in read($0) } }
 
-    func close() { waiting.close() }
+    func close() {
+        waiting.close()
+        monitor.withLock {
+            isClosed = true
+            while readsInPool > 0 { _ = monitor.wait() }
+        }
+    }
+
+    /// Reads that one thread of the pool answers from one snapshot.
+    struct Batch {
+        let desk: ReadDesk
+        private let views: (plain: ReadResult, cached: ReadResult)
+        private var count: Int = 0
+
+        init(_ desk: ReadDesk) { (self.desk, views) = (desk, desk.takeSnapshot()) }
+
+        mutating func answer(_ read: ClientRead) {
+            _ = read.answer(views.cached)
+            count += 1
+        }
+
+        func finish() {
+            if case .ready(let snapshot) = views.plain { snapshot.close() }
+            desk.monitor.withLock {
+                desk.readsInPool -= count
+                if desk.isClosed { desk.monitor.wakeAll() }
+            }
+        }
+    }
+
+    private func takeSnapshot() -> (plain: ReadResult, cached: ReadResult) {
+        let written: UInt64 = cache.withLock { $0.written }
+        do throws(EngineError) {
+            let snapshot: any ReadSnapshot = try engine.snapshot()
+            return (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
+        } catch {
+            return (.failed(error), .failed(error))
+        }
+    }
 
     /// On the reader's thread: one snapshot for all that has queued.
     private func read(_ batch: [Reads]) {
-        let written = cache.withLock { $0.written }
-        var (plain, cached) = (ReadResult.busy, ReadResult.busy)
-        do throws(EngineError) {
-            let snapshot = try engine.snapshot()
-            (plain, cached) = (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
-        } catch {
-            (plain, cached) = (.failed(error), .failed(error))
-        }
+        let (plain, cached): (ReadResult, ReadResult) = takeSnapshot()
         for (reads, isOfClients) in batch {
             for read in reads { _ = read.answer(isOfClients ? cached : plain) }
             if isOfClients { unanswered.subtract(1, ordering: .releasing) }

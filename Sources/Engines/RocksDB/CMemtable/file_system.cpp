@@ -1,17 +1,15 @@
-// The system's files, without two things for which RocksDB keeps writers waiting (decision 0047), and with a log that is
-// quicker to sync (decision 0049).
+// Wraps RocksDB's file system. Every version detects holes in the WAL; the write-side optimizations need 7.8.
 #include "file_system.h"
 
 #if __has_include(<rocksdb/version.h>)
 #include <rocksdb/version.h>
-#endif
-
-#if ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8
 
 #include <rocksdb/file_system.h>
 #include <rocksdb/options.h>
 
 #include "log_file.h"
+
+#define IS_TUNED_VERSION (ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8)
 
 namespace {
 
@@ -22,6 +20,7 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
     explicit QuietFileSystem(flotilla_file_remover remove) : FileSystemWrapper(Default()), remove(remove) {}
 
     const char *Name() const override { return "FlotillaFiles"; }
+#if IS_TUNED_VERSION
 
     // With each family that is made or dropped, the options of all are written, synced and parsed again, and nobody writes meanwhile.
     // They are given at every opening, and RocksDB goes on without the file.
@@ -35,6 +34,7 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
         if (status.ok() && isLog(path)) *file = std::make_unique<flotilla::PaddedLog>(std::move(*file), path);
         return status;
     }
+#endif
 
     rocksdb::IOStatus NewSequentialFile(
         const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSSequentialFile> *file,
@@ -65,11 +65,11 @@ void flotilla_use_file_system(rocksdb_options_t *wrapped, flotilla_file_remover 
     // Assumed: the C interface's options begin with those of C++.
     auto &options = *reinterpret_cast<rocksdb::Options *>(wrapped);
     options.env = environment;
+#if IS_TUNED_VERSION
     options.fail_if_options_file_error = false;
+#endif
 }
 
-#else
-
-void flotilla_use_file_system(rocksdb_options_t *, flotilla_file_remover) {}
+bool flotilla_rocksdb_is_tuned(void) { return IS_TUNED_VERSION; }
 
 #endif

@@ -36,6 +36,11 @@ class PaddedLog final : public rocksdb::FSWritableFileOwnerWrapper {
         return Append(data, options, context);
     }
 
+    // RocksDB would reserve a whole write buffer's size on disk.
+    void SetPreallocationBlockSize(size_t bytes) override {
+        target()->SetPreallocationBlockSize(std::min<size_t>(bytes, 16 << 20));
+    }
+
     // May run beside `Append`.
     rocksdb::IOStatus Sync(const rocksdb::IOOptions &options, rocksdb::IODebugContext *context) override {
         uint64_t reached = end;

@@ -12,10 +12,11 @@ struct rocksdb_options_t;
 /// False: the file is still there. RocksDB then tries itself, and has the error.
 typedef bool (*flotilla_file_remover)(const char *path);
 
-/// Has RocksDB write no file of options, and remove its files by a function, which must be the same in every call (decision 0047).
-/// Its log is written over zeros (decision 0049).
-/// With another version of RocksDB than the one that this was tested with, nothing is changed.
+/// Makes RocksDB report holes in its WAL and delete files through `remove`, which must be the same in every call.
 void flotilla_use_file_system(struct rocksdb_options_t *options, flotilla_file_remover remove);
+
+/// Whether this RocksDB version gets the tree memtable and the padded WAL, and writes no OPTIONS file.
+bool flotilla_rocksdb_is_tuned(void);
 
 #ifdef __cplusplus
 }

@@ -2,6 +2,7 @@
 #define FLOTILLA_MEMTABLE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -15,6 +16,9 @@ bool flotilla_use_tree_memtable(struct rocksdb_options_t *options);
 
 /// The version of the loaded RocksDB library, such as "7.8.3". RocksDB's C API does not expose it.
 const char *flotilla_rocksdb_version(void);
+
+/// The number of tombstones that iterators have skipped on this thread. The C API would allocate for each query.
+uint64_t flotilla_rocksdb_skipped_tombstones(void);
 
 #ifdef __cplusplus
 }

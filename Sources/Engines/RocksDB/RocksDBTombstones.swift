@@ -1,0 +1,43 @@
+#if RocksDB
+    /// The tombstones of one family since its last compaction, and whether they justify another.
+    struct RocksDBTombstones: Sendable {
+        struct KeyRange: Sendable {
+            var lower: [UInt8] = []
+            /// Inclusive; `nil` is the end of the family.
+            var upper: [UInt8]?
+        }
+
+        private static let familyBytesMin: UInt64 = 256 << 10
+
+        var deletes: UInt64
+        var debt: ScanDebt = ScanDebt()
+        /// Covers the tombstones that scans have skipped.
+        var scanned: KeyRange?
+        private var deletesAtLastCheck: UInt64 = 0
+
+        init(deletes: UInt64) { self.deletes = deletes }
+
+        mutating func noteSkipped(_ count: Int, in range: KeyRange) {
+            debt.skipped += count
+            var union: KeyRange = scanned ?? range
+            if compareKeys(range.lower, union.lower) < 0 { union.lower = range.lower }
+            if let upper = union.upper, range.upper.map({ compareKeys($0, upper) > 0 }) ?? true {
+                union.upper = range.upper
+            }
+            scanned = union
+        }
+
+        /// Whether more than 0.5% of the deletes arrived since the last call. A bulk delete is thus compacted when it ends,
+        /// and steady deletes after every 200 calls.
+        mutating func checkIsGrowing() -> Bool {
+            defer { deletesAtLastCheck = deletes }
+            return deletes - min(deletes, deletesAtLastCheck) > deletes / 200
+        }
+
+        mutating func resetDeletes() { (deletes, deletesAtLastCheck) = (0, 0) }
+
+        func justifiesFullCompaction(liveRows: UInt64, bytes: UInt64) -> Bool {
+            deletes > liveRows / 2 && bytes >= Self.familyBytesMin
+        }
+    }
+#endif

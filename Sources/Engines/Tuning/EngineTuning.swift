@@ -1,0 +1,68 @@
+/// The memory, threads and files that an engine and its readers may use. The defaults suit tools and embedded use.
+package struct EngineTuning: Sendable, Equatable {
+    package static let cacheMebibytesRange: ClosedRange<Int> = 32...(1 << 24)
+
+    /// RocksDB's block cache, or SQLite's page caches. LMDB uses the kernel's page cache.
+    package var blockCacheBytes: Int = 64 << 20
+    package var writeBufferBytes: Int = 40 << 20
+    package var rowCacheBytes: Int = 40 << 20
+    package var readThreads: Int = 4
+    package var backgroundJobs: Int = 2
+    package var openFiles: Int = 512
+    /// Lets the kernel read around LMDB's page faults, which helps only if most of the file will be read.
+    package var readsAhead: Bool = false
+    package var overrides: [EngineOption: Int] = [:]
+
+    package init() {}
+
+    /// Divides `cacheBytes` among the caches and write buffers, and applies `NAME=VALUE` options.
+    package init(_ kind: EngineKind, cacheBytes: Int, cores: Int, openFiles: Int, options: [String])
+        throws(EngineOption.Invalid)
+    {
+        overrides = try EngineOption.parse(options, for: kind)
+        // Larger write buffers lengthen crash recovery, and a larger row cache takes too long to clear.
+        let writeBufferMax: Int = kind == .rocksdb ? 256 << 20 : 40 << 20
+        writeBufferBytes = overrides[.writeBuffer].map { $0 << 20 } ?? min(cacheBytes / 4, writeBufferMax)
+        rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? min(cacheBytes / 4, 128 << 20)
+        // Buffers that are being flushed and the row cache's hash table count too.
+        let reserved: Int = writeBufferBytes * 3 / 2 + rowCacheBytes * 9 / 8
+        blockCacheBytes = cacheBytes - reserved
+        guard blockCacheBytes >= 4 << 20 else {
+            throw EngineOption.Invalid(
+                """
+                write_buffer_mb and row_cache_mb need \(reserved >> 20) MiB with their overhead, which leaves less than \
+                4 of \(cacheBytes >> 20) MiB for the engine's cache; lower them or raise --cache-size
+                """)
+        }
+        readThreads = overrides[.readThreads] ?? min(max(8 * cores, 32), 128)
+        backgroundJobs = overrides[.backgroundJobs] ?? min(max(cores / 2, 2), 16)
+        self.openFiles = overrides[.openFiles] ?? openFiles
+        readsAhead = overrides[.readahead] == 1
+    }
+
+    /// A quarter of the memory. Requests take an eighth, and the kernel's page cache the rest.
+    package static func defaultCacheBytes(memoryBytes: Int) -> Int { max(memoryBytes / 4, 64 << 20) }
+
+    /// RocksDB refuses writes unless its buffers fit on the disk, so a small disk gets small buffers.
+    package mutating func limitWriteBuffers(freeDiskBytes: UInt64) {
+        guard overrides[.writeBuffer] == nil else { return }
+        writeBufferBytes = min(writeBufferBytes, max(EngineTuning().writeBufferBytes, Int(freeDiskBytes / 64)))
+    }
+
+    /// The rest of the write buffers is for rows that are not yet durable, and for copies held by snapshots.
+    var journalBytes: Int { writeBufferBytes * 2 / 5 }
+
+    package func summary(for kind: EngineKind) -> String {
+        var parts: [String] = ["row cache \(rowCacheBytes >> 20) MiB", "write buffers \(writeBufferBytes >> 20) MiB"]
+        if kind != .lmdb { parts.append("engine cache \(blockCacheBytes >> 20) MiB") }
+        parts.append("\(readThreads) read threads")
+        #if RocksDB
+            if kind == .rocksdb {
+                parts += [
+                    "\(backgroundJobs) background jobs", "\(openFiles) open files; \(RocksOptions.optimizations)",
+                ]
+            }
+        #endif
+        return "\(kind): " + parts.joined(separator: ", ")
+    }
+}

@@ -1,0 +1,159 @@
+internal import Engines
+internal import Glibc
+
+/// Runs the client reads that miss the row cache.
+///
+/// Reads that the engine answers from memory are cheapest on few threads, where they share snapshots and wakeups. The
+/// pool therefore uses more threads only in proportion to the reads that block, or when the queue stops moving.
+final class ReaderPool: @unchecked Sendable {
+    private typealias Job = (desk: ReadDesk, read: ClientRead)
+
+    /// A faster read cannot have waited for a disk.
+    private static let blockedNanosecondsMin: UInt64 = 50_000
+    private static let watchdogMicroseconds: UInt32 = 1_000
+
+    private let threadsMax: Int
+    private let busyThreads: Int
+    /// Also starts the threads.
+    let watchdog: Lane = Lane()
+
+    /// Guards everything below.
+    private let monitor: Monitor = Monitor()
+    /// Bounded by the callers' admission limits. `front` is in reverse order.
+    private var (front, back): ([Job], [Job]) = ([], [])
+    private var (posted, taken): (Int, Int) = (0, 0)
+    private var threads: [HostThread] = []
+    /// Includes threads that are about to be started.
+    private var threadCount: Int = 1
+    /// Threads that have been told to work, and those of them that have not woken yet.
+    private var (active, waking): (Int, Int) = (0, 0)
+    /// Threads that are still in the read they had when the queue last stalled, at `stalledAt` taken reads.
+    private var (stalled, stalledAt): (Int, Int) = (0, 0)
+    /// A moving average.
+    private var blockedShare: Double = 0
+    private var isWatched: Bool = false
+    private var isClosed: Bool = false
+
+    /// The caller runs `watchdog` and one `work` on threads of its own.
+    ///
+    /// - Parameter busyThreads: how many to use while no read blocks.
+    init(threadsMax: Int, busyThreads: Int) { (self.threadsMax, self.busyThreads) = (threadsMax, busyThreads) }
+
+    func post(_ reads: [ClientRead], of desk: ReadDesk) {
+        let (wakeups, wasWatched): (Int, Bool) = monitor.withLock {
+            for read in reads { back.append((desk, read)) }
+            posted += reads.count
+            defer { isWatched = true }
+            return (activateThreads(), isWatched)
+        }
+        for _ in 0..<wakeups { monitor.wakeOne() }
+        if !wasWatched { watchdog.post { [self] in watch() } }
+    }
+
+    /// Call it after all desks have closed.
+    func close() {
+        let started: [HostThread] = monitor.withLock {
+            isClosed = true
+            monitor.wakeAll()
+            defer { threads = [] }
+            return threads
+        }
+        watchdog.close()
+        for thread in started { thread.join() }
+    }
+
+    /// Needs the lock. Returns how many threads to wake.
+    private func activateThreads() -> Int {
+        let wanted: Int = min(threadsMax, busyThreads + stalled + Int(2 * blockedShare * Double(threadsMax)))
+        let added: Int = max(0, min(wanted - active, posted - taken - waking))
+        (active, waking) = (active + added, waking + added)
+        while threadCount < active {
+            threadCount += 1
+            watchdog.post { [self] in startThread() }
+        }
+        return added
+    }
+
+    /// If the system refuses, the existing threads do the work.
+    private func startThread() {
+        monitor.withLock {
+            if !isClosed, let thread = try? HostThread(name: "read-pool", { [self] in work() }) {
+                threads.append(thread)
+            }
+        }
+    }
+
+    /// Repeats until the pool has been idle for one interval.
+    private func watch() {
+        let before: (taken: Int, posted: Int) = monitor.withLock { (taken, posted) }
+        usleep(Self.watchdogMicroseconds)
+        monitor.withLock {
+            if taken == before.taken, taken < before.posted, waking == 0 {
+                (stalled, stalledAt) = (active, taken)
+                for _ in 0..<activateThreads() { monitor.wakeOne() }
+            }
+            isWatched = posted > before.taken
+            if isWatched { watchdog.post { [self] in watch() } }
+        }
+    }
+
+    /// Returns after `close`.
+    func work() {
+        var switches: Int = 0
+        var batch: ReadDesk.Batch?
+        /// The batch's snapshot was taken after this many reads had been confirmed and posted.
+        var covered: Int = 0
+        while true {
+            var next: (job: Job, number: Int, posted: Int)?
+            let isOpen: Bool = monitor.withLock {
+                while waking == 0, !isClosed { _ = monitor.wait() }
+                guard waking > 0 else { return false }
+                waking -= 1
+                next = take()
+                return true
+            }
+            guard isOpen else { return }
+            switches = Self.voluntarySwitches()
+            while let (job, number, posted) = next {
+                if batch?.desk !== job.desk || number > covered {
+                    batch?.finish()
+                    (batch, covered) = (ReadDesk.Batch(job.desk), posted)
+                }
+                let start: UInt64 = HostClock.nanoseconds()
+                batch?.answer(job.read)
+                let earlier: Int = switches
+                if HostClock.nanoseconds() - start >= Self.blockedNanosecondsMin { switches = Self.voluntarySwitches() }
+                next = monitor.withLock {
+                    if number <= stalledAt { stalled -= 1 }
+                    blockedShare += ((switches > earlier ? 1 : 0) - blockedShare) / 64
+                    defer { for _ in 0..<activateThreads() { monitor.wakeOne() } }
+                    return take()
+                }
+            }
+            batch.take()?.finish()
+        }
+    }
+
+    /// Needs the lock. Without a job, the calling thread becomes idle.
+    private func take() -> (job: Job, number: Int, posted: Int)? {
+        if front.isEmpty {
+            swap(&front, &back)
+            front.reverse()
+        }
+        guard let job = front.popLast() else {
+            active -= 1
+            return nil
+        }
+        taken += 1
+        return (job, taken, posted)
+    }
+
+    /// How often this thread has blocked. Being preempted does not count.
+    private static func voluntarySwitches() -> Int {
+        // Glibc hides RUSAGE_THREAD from Swift.
+        let thisThread: Int32 = 1
+        var usage: rusage = rusage()
+        getrusage(thisThread, &usage)
+        return usage.ru_nvcsw
+    }
+}
