@@ -435,7 +435,8 @@ if !coreOnly {
             name: "DashboardTests", dependencies: ["FlotillaDashboard", "FlotillaHTTPService"],
             swiftSettings: tests),
         .target(
-            name: "FlotillaBench", dependencies: ["Client", "Keyspace", histogram], path: "Sources/Bench/Cluster",
+            name: "FlotillaBench", dependencies: ["Bytes", "Client", "Keyspace", histogram],
+            path: "Sources/Bench/Cluster",
             swiftSettings: settings),
         .systemLibrary(
             name: "FlotillaCYAML", path: "Sources/CLI/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),

@@ -22,7 +22,8 @@ public final class GroupNode: Sendable {
     public init(_ options: ServeOptions, log: Logger) async throws {
         let endpoint = try options.validated()
         // Before anything is opened.
-        let descriptors = DescriptorBudget(limit: OpenFiles.raise(), servesRedis: options.respPort != nil)
+        let descriptors = DescriptorBudget(
+            limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: options.tuning.openFiles)
         let memory = options.memoryBudget
         // A new directory isn't made for a node that can't listen.
         if try NodeDirectory.identity(at: options.directory) == nil {

@@ -28,11 +28,11 @@ KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
 # All other RPCs are for nodes.
 RPCS = [
     (USER, "Session Call WhoAmI Query Cluster"),
-    (MONITOR, "Node Members"),
+    (MONITOR, "Node Members GetCompaction"),
     (
         ADMIN,
         "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
-        "RebuildMap Check ReadControllerState ReadExport CloseExport TransferLeader",
+        "RebuildMap Check ReadControllerState ReadExport CloseExport TransferLeader Compact",
     ),
 ]
 

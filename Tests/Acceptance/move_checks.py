@@ -34,6 +34,7 @@ int fdatasync(int file) { return slowly(SYS_fdatasync, file); }
 @check(["mixed"], alone="it takes all that the machine has", on_disk=True)
 def a_move_converges_under_writers_at_full_rate(engine):
     with Cluster(engine, shards=2) as cluster:
+        cluster.group_options += ["--cache-size", "160"]
         cluster.up(preloaded(cluster.path, SLOW_DISK))
         for writers, size in ((64, 64 << 10), (1024, 1 << 10)):
             result = cluster.json(

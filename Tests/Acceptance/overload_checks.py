@@ -48,7 +48,7 @@ def small_cluster(engine, *more, limits=None):
     cluster = Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2)
     for node, port in zip(cluster.nodes, free_ports(len(cluster.nodes))):
         node.http = f"127.0.0.1:{port}"
-        words = node.arguments() + ["--http-port", str(port), *more]
+        words = node.arguments() + ["--http-port", str(port), "--cache-size", "160", *more]
         node.arguments = lambda engine=None, words=words: words
         if limits:
             node.start = functools.partial(start, node, limits)

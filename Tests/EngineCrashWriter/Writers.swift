@@ -35,6 +35,7 @@ func writeAndEnd(_ kind: EngineKind, _ directory: String, seed: UInt64, batches 
         case 2: while try engine.reclaim() {}
         default: break
         }
+        if number == head + count * 3 / 4 { try (engine as? any CompactableEngine)?.rewrite(CompactionProgress()) }
         if number == head + count / 2 {
             try engine.close()
             say("\(number)")

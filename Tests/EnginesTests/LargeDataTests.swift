@@ -62,7 +62,10 @@ import Testing
             try write(0..<60_000, valueBytes: 8, to: engine)
             try engine.rewrite(CompactionProgress())
             let bytes = try bytesRead {
-                for number in 0..<100 { #expect(try engine.snapshot().get(family, key: key(number * 599)) != nil) }
+                for number in 0..<100 {
+                    let value = try engine.snapshot().get(family, key: key(number * 599))
+                    #expect(value != nil)
+                }
             }
             #expect((1_000..<16_000).contains(bytes / 100))
             try engine.close()
@@ -128,6 +131,18 @@ import Testing
                 try reopened.close()
             }
             #expect(bytes < 2 << 20)
+        }
+    }
+
+    @Test func rocksDBEstimatesOverlappingTablesAfterARestart() throws {
+        try withTemporaryDirectory { directory in
+            for table in 0..<4 {
+                let engine = try open(.rocksdb, directory)
+                try write(stride(from: table, to: 400, by: 4), valueBytes: 5_000, to: engine)
+                try engine.close()
+            }
+            let size = try open(.rocksdb, directory).statistics(of: family)
+            #expect(size.keys == 400 && size.bytes >= 2_000_000)
         }
     }
 

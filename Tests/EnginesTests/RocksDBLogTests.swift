@@ -3,7 +3,7 @@
     import Foundation
     import Testing
 
-    /// A log that is written over zeros keeps any of its last pages through a power cut.
+    /// Earlier releases wrote the WAL over zeros, so a power failure can have kept any of its last pages.
     @Suite struct RocksDBLogTests {
         private let family = FamilyID(1)
         /// Of each batch in the log: no record crosses a block, so nothing but the zeros tells of one that is missing.
@@ -27,8 +27,7 @@
                 let name = try #require(directoryEntries("\(place)/cut")?.filter { $0.hasSuffix(".log") }.max())
                 var log = try readFile("\(place)/cut/\(name)", limit: 1 << 20)
                 try #require(log.lastIndex { $0 != 0 } == 140 * Self.recordBytes - 1)
-                #expect(log.count > 140 * Self.recordBytes, "zeros lie ahead")
-                #expect(fileBytes("\(place)/live/\(name)") == UInt64(140 * Self.recordBytes), "until it is closed")
+                log += [UInt8](repeating: 0, count: 256 << 10)
                 for at in lost.lowerBound * Self.recordBytes..<lost.upperBound * Self.recordBytes { log[at] = 0 }
                 try writeFile("\(place)/cut/\(name)", log)
                 let found = try RocksDBEngine(path: "\(place)/cut")

@@ -7,6 +7,33 @@ import Testing
 
 /// Several groups on the threads of one directory. Every wait is for an event.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct NodeLoopTests {
+    @Test func blockedReadsOverlapAndCachedOnesOvertakeThem() async throws {
+        let fleet = try Fleet(nodes: 1, groups: [1], readThreads: 16)
+        defer { fleet.stop() }
+        let host = try await fleet.leader(of: GroupID(1)).host
+        let (started, start) = AsyncStream.makeStream(of: Int.self)
+        let disk = DispatchSemaphore(value: 0)
+        defer { for _ in 0..<16 { disk.signal() } }
+        func read(_ key: Int, then finish: @escaping @Sendable (Int) -> Void) {
+            let read = ClientRead(at: key) { _, result in
+                guard case .ready(let view) = result else { return true }
+                do { _ = try view.get(host.layout.meta, key: [255, UInt8(key)]) } catch { return false }
+                finish(key)
+                return true
+            }
+            host.submit([], reads: [read]) { _, _ in }
+        }
+        #expect(try await Fleet.first { read(100, then: $0) } == 100)
+        for key in 0..<16 {
+            read(key) {
+                start.yield($0)
+                disk.wait()
+            }
+        }
+        #expect(await started.prefix(16).reduce(0, +) == 120)
+        #expect(try await Fleet.first { read(100, then: $0) } == 100)
+    }
+
     @Test func groupsOfOneDirectoryKeepToThemselves() async throws {
         let fleet = try Fleet(nodes: 3, groups: Array(1...12))
         defer { fleet.stop() }
@@ -100,9 +127,10 @@ private final class Fleet: Sendable {
         let families: FamilyTable
         let loop: NodeLoop
 
-        init() throws {
+        init(readThreads: Int?) throws {
             families = try FamilyTable(engine: disk)
-            loop = try NodeLoop(engine: disk, families: families)
+            loop = try NodeLoop(
+                engine: disk, families: families, spareFamilies: 4, readThreads: readThreads.map { ($0, 1) })
         }
     }
 
@@ -126,9 +154,9 @@ private final class Fleet: Sendable {
     private let listeners = Mutex<[AsyncStream<Void>.Continuation]>([])
 
     /// - Parameter electionTimeout: a long one, where a busy machine must not cost a leader its office.
-    init(nodes count: Int, groups: [UInt64], electionTimeout: Milliseconds = 600) throws {
+    init(nodes count: Int, groups: [UInt64], electionTimeout: Milliseconds = 600, readThreads: Int? = nil) throws {
         self.electionTimeout = electionTimeout
-        nodes = try (0..<count).map { _ in try Node() }
+        nodes = try (0..<count).map { _ in try Node(readThreads: readThreads) }
         let members = (0..<UInt64(count)).map { ReplicaID($0) }.map {
             Member(id: $0, address: "n\($0)", incarnation: TranscriptGroup.incarnation($0), standing: .voter)
         }

@@ -11,6 +11,11 @@ public struct ClusterBench: Sendable {
         case put, get
         /// Half gets, half puts.
         case mix
+        /// Writes every key of the data set once, in batches.
+        case load
+        case ycsbA = "ycsb-a", ycsbB = "ycsb-b", ycsbC = "ycsb-c", ycsbE = "ycsb-e", ycsbF = "ycsb-f"
+
+        package var isYCSB: Bool { rawValue.hasPrefix("ycsb") }
     }
 
     public var work: Work = .put
@@ -33,7 +38,18 @@ public struct ClusterBench: Sendable {
     /// Server processes whose CPU time is read.
     public var serverPIDs: [Int32] = []
 
+    /// Use the keys that `load` has written, and random values. Otherwise gets use at most 20,000 keys.
+    package var usesDataSet: Bool = false
+    package var seed: UInt64 = 0
+
     public init() {}
+
+    private struct MissingKey: Error, CustomStringConvertible {
+        let description: String = "a key is missing; run --work load with the same --key-space first"
+    }
+
+    /// A divisor of `Workload.keysPerTag` that keeps a transaction below etcd's limit of 1.5 MiB.
+    private var keysPerBatch: Int { [Workload.keysPerTag, 10].first { $0 * valueBytes <= 1 << 20 } ?? 1 }
 
     /// What a run measured.
     public struct Result: Sendable, Encodable {
@@ -60,15 +76,24 @@ public struct ClusterBench: Sendable {
 
     private struct Caller: Sendable {
         var latencies: [UInt64] = []
+        var operations: Int = 0
         var errors = 0
         var firstError: String?
     }
 
     public func run(_ client: FlotillaClient, progress: (@Sendable (Int) -> Void)? = nil) async -> Result {
-        if work != .put { await preload(client) }
+        await run(on: FlotillaTarget(client), progress: progress)
+    }
+
+    package func run(on client: any BenchTarget, progress: (@Sendable (Int) -> Void)?) async -> Result {
+        let count: Int? = work == .load ? (keySpace - 1) / keysPerBatch + 1 : count
+        if work != .put, !usesDataSet { await preload(client) }
         if warmupSeconds > 0, count == nil {
             let end = ContinuousClock.now + .seconds(warmupSeconds)
-            _ = await drive(client, until: end, Schedule(nil, rate: rate), progress: nil)
+            // With the same seed, it would cache exactly the keys that are read next.
+            var warmup: ClusterBench = self
+            warmup.seed = ~seed
+            _ = await warmup.drive(client, until: end, Schedule(nil, rate: rate), progress: nil)
         }
         let serverBefore = cpuMicroseconds(serverPIDs)
         let clientBefore = cpuMicroseconds([getpid()])
@@ -83,7 +108,7 @@ public struct ClusterBench: Sendable {
         var operations = 0
         for caller in callers {
             for latency in caller.latencies { histogram.record(Swift.min(latency, longest)) }
-            operations += caller.latencies.count
+            operations += caller.operations
         }
         func percentile(_ value: Double) -> Double { Double(histogram.valueAtPercentile(value)) / 1000 }
         let thousands = Double(Swift.max(1, operations)) / 1000
@@ -112,34 +137,33 @@ public struct ClusterBench: Sendable {
         init(_ count: Int?, rate: Double?) { (self.count, self.rate) = (count, rate) }
 
         /// When the next operation is due: now, if there is no rate; `nil`: that were all.
-        func next() -> ContinuousClock.Instant? {
+        func next() -> (number: Int, due: ContinuousClock.Instant)? {
             let number = begun.add(1, ordering: .relaxed).oldValue
             if let count, number >= count { return nil }
-            guard let rate else { return .now }
-            return start + .seconds(Double(number) / rate)
+            guard let rate else { return (number, .now) }
+            return (number, start + .seconds(Double(number) / rate))
         }
     }
 
     /// Gets should find something.
-    private func preload(_ client: FlotillaClient) async {
-        var load = self
-        load.work = .put
-        load.keySpace = keySpace
+    private func preload(_ client: any BenchTarget) async {
         let keys = Swift.min(keySpace, 20_000)
         await withTaskGroup(of: Void.self) { group in
             for worker in 0..<64 {
                 group.addTask {
                     let value = [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes)
-                    for key in stride(from: worker, to: keys, by: 64) { try? await client.put(Self.key(key), value) }
+                    for key in stride(from: worker, to: keys, by: 64) {
+                        try? await client.put(self.key(key), value, caller: worker)
+                    }
                 }
             }
         }
     }
 
-    private static func key(_ number: Int) -> [UInt8] { Array("bench:\(number)".utf8) }
+    private func key(_ number: Int) -> [UInt8] { usesDataSet ? Workload.key(number) : Array("bench:\(number)".utf8) }
 
     private func drive(
-        _ client: FlotillaClient, until end: ContinuousClock.Instant, _ schedule: Schedule,
+        _ client: any BenchTarget, until end: ContinuousClock.Instant, _ schedule: Schedule,
         progress: (@Sendable (Int) -> Void)?
     ) async -> [Caller] {
         let done = Counter()
@@ -169,38 +193,65 @@ public struct ClusterBench: Sendable {
     private final class Counter: Sendable {
         private let count = Atomic<Int>(0)
         var value: Int { count.load(ordering: .relaxed) }
-        func add() { count.add(1, ordering: .relaxed) }
+        func add(_ operations: Int) { count.add(operations, ordering: .relaxed) }
     }
 
     private func call(
-        _ client: FlotillaClient, _ number: Int, until end: ContinuousClock.Instant, _ schedule: Schedule,
+        _ client: any BenchTarget, _ number: Int, until end: ContinuousClock.Instant, _ schedule: Schedule,
         _ done: Counter
     ) async -> Caller {
         var caller = Caller()
-        let value = [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes)
-        let present = work == .put ? keySpace : Swift.min(keySpace, 20_000)
-        var draw = KeyDraw(count: present, exponent: skew, seed: UInt64(number))
-        while let start = schedule.next(), start < end {
+        let fixedValue: [UInt8]? = usesDataSet ? nil : [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes)
+        var workload: Workload = Workload(
+            work, keyCount: work == .put || usesDataSet ? keySpace : Swift.min(keySpace, 20_000), skew: skew,
+            scatters: usesDataSet, seed: seed &* 1_024 &+ UInt64(number))
+        while let (turn, start) = schedule.next(), start < end {
             if rate != nil {
                 if start > .now { try? await Task.sleep(until: start, clock: .continuous) }
                 // What is due by now and can't begin any more is `notBegun`.
                 if ContinuousClock.now >= end { break }
             }
-            let key = Self.key(draw.next())
-            do throws(ClientError) {
-                if work == .get || (work == .mix && draw.flip()) {
-                    _ = try await client.get(key)
+            var operations: Int = 1
+            do {
+                if work == .load {
+                    let keys: Range<Int> = (turn * keysPerBatch..<keySpace).prefix(keysPerBatch)
+                    try await client.load(keys.map { (key($0), workload.value(bytes: valueBytes)) }, caller: number)
+                    operations = keys.count
                 } else {
-                    try await client.put(key, value)
+                    try await perform(workload.next(), on: client, caller: number) {
+                        fixedValue ?? workload.value(bytes: valueBytes)
+                    }
                 }
+                caller.operations += operations
                 caller.latencies.append(UInt64(Swift.max(0, (ContinuousClock.now - start) / .microseconds(1))))
             } catch {
                 caller.errors += 1
-                if caller.firstError == nil { caller.firstError = error.message }
+                if caller.firstError == nil { caller.firstError = (error as? ClientError)?.message ?? "\(error)" }
+                if work == .load { break }
             }
-            done.add()
+            done.add(operations)
         }
         return caller
+    }
+
+    private func perform(_ operation: Workload.Operation, on target: any BenchTarget, caller: Int, value: () -> [UInt8])
+        async throws
+    {
+        var isFound: Bool = true
+        switch operation {
+        case .get(let number): isFound = try await target.get(key(number), caller: caller)
+        case .put(let number): try await target.put(key(number), value(), caller: caller)
+        case .readModifyWrite(let number):
+            isFound = try await target.get(key(number), caller: caller)
+            try await target.put(key(number), value(), caller: caller)
+        case .scan(let numbers):
+            // Without an end, etcd would count all later keys.
+            isFound = try await target.scan(
+                from: key(numbers.lowerBound), to: key(numbers.upperBound), limit: numbers.count, caller: caller)
+        case .insert(let number, let suffix):
+            try await target.put(key(number) + Array(":\(suffix)".utf8), value(), caller: caller)
+        }
+        if !isFound, usesDataSet { throw MissingKey() }
     }
 }
 

@@ -45,9 +45,11 @@ package struct KeyDraw: Sendable {
     mutating func flip() -> Bool { uniform() < 0.5 }
 
     /// 0 to below 1 (Steele and others 2014, SplitMix64).
-    private mutating func uniform() -> Double {
+    mutating func uniform() -> Double { Double(bits() >> 11) * 0x1p-53 }
+
+    mutating func bits() -> UInt64 {
         state &+= 0x9e37_79b9_7f4a_7c15
-        return Double(Self.mix(state) >> 11) * 0x1p-53
+        return Self.mix(state)
     }
 
     private static func mix(_ number: UInt64) -> UInt64 {

@@ -341,7 +341,7 @@
             let checkpoint = try rocksCall("\(path): checkpoint") { rocksdb_checkpoint_object_create(database.raw, $0) }
             guard let checkpoint else { throw .io(place: path, errno: 0) }
             defer { rocksdb_checkpoint_object_destroy(checkpoint) }
-            // The log is copied with the zeros at its end, which nobody may write over meanwhile.
+            // The copy of the WAL must end with a whole batch.
             try writer.withTurn { () throws(EngineError) in
                 try rocksCall("\(path): checkpoint to \(directory)") {
                     rocksdb_checkpoint_create(checkpoint, directory, 0, $0)
@@ -355,9 +355,10 @@
         public func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
             let (database, families) = try opened()
             guard let handle = families[family] else { throw .familyMissing(family) }
+            // `estimate-live-data-size` would count only one of any number of overlapping tables.
             return FamilyStatistics(
                 keys: database.property("estimate-num-keys", of: handle),
-                bytes: database.property("estimate-live-data-size", of: handle)
+                bytes: database.property("live-sst-files-size", of: handle)
                     + database.property("cur-size-all-mem-tables", of: handle))
         }
 

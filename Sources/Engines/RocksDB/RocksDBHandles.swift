@@ -110,7 +110,7 @@
         private static let xxh3Checksum: CChar = 4
 
         static var optimizations: String {
-            "the RocksDB 7.8 optimizations (tree memtable, padded WAL, no OPTIONS file) are "
+            "the RocksDB 7.8 optimizations (tree memtable, no OPTIONS file) are "
                 + (flotilla_rocksdb_is_tuned() ? "on" : "off") + " with \(String(cString: flotilla_rocksdb_version()))"
         }
 
@@ -202,8 +202,7 @@
             rocksdb_options_set_wal_recovery_mode(options, Int32(mode))
             rocksdb_options_set_compression(
                 options, Int32(compress ? rocksdb_lz4_compression : rocksdb_no_compression))
-            // No readahead of whole files at open, so that opening with many families stays fast.
-            rocksdb_options_set_skip_stats_update_on_db_open(options, 1)
+            rocksdb_options_compaction_readahead_size(options, 1 << 20)
             let table: OpaquePointer = makeTableOptions()
             rocksdb_block_based_options_set_block_cache(table, cache)
             rocksdb_block_based_options_set_block_size(table, tuning.overrides[.blockBytes] ?? 4_096)

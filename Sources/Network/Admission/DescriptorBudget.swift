@@ -1,7 +1,7 @@
 /// Who gets how many of a process's file descriptors. The engine and the peers come first: a client that isn't let in
 /// tries again, an engine that can't open a file stops its node. Pure.
 public struct DescriptorBudget: Equatable, Sendable {
-    /// What an engine keeps open at most: RocksDB's table cache has 512 files; LMDB and SQLite need a dozen.
+    /// The least that is reserved for an engine. See `engineShare`.
     public static let engineMax = 512
     /// Logs, files of exports and files that are being removed, calls and streams to peers, timers and event loops, and
     /// what the system's libraries open for a moment; libdispatch traps if it gets none.
@@ -33,13 +33,18 @@ public struct DescriptorBudget: Equatable, Sendable {
     /// - Parameters:
     ///   - limit: descriptors that the process may have.
     ///   - servesRedis: they get what others leave, and at least half of what clients get.
-    public init(limit: Int, servesRedis: Bool = false) {
+    public init(limit: Int, servesRedis: Bool = false, engine: Int = engineMax) {
         isTight = limit < Self.engineMax + Self.reserve + 128
-        let left = Self.left(of: limit, engine: Self.engineMax)
+        let left = Self.left(of: limit, engine: max(engine, Self.engineMax))
         http = min(max(left / 4, Self.least), Self.httpMax)
         let clients = max(left - left / 4, Self.least)
         if servesRedis { redis = min(max(clients / 2, left - http - Self.grpcMax), Self.redisMax) }
         grpc = min(max(clients - redis, clients / 2), Self.grpcMax)
+    }
+
+    /// The engine also gets the descriptors that connections can never use.
+    package static func engineShare(limit: Int) -> Int {
+        min(max(limit - reserve - grpcMax - httpMax - redisMax, engineMax), 65_536)
     }
 
     /// Connections to the HTTP port of a process that has no engine and serves nothing else.

@@ -38,12 +38,12 @@ public final class MemoryBudget: Sendable {
             MemoryAccount(bytesMax: bytes, holderBytesMax: max(bytes / connectionShare, connectionBytesMin)))
     }
 
-    static func defaultBytes(ofMachine bytes: Int) -> Int {
+    package static func defaultBytes(ofMachine bytes: Int) -> Int {
         min(max(bytes / defaultShare, bytesMin), defaultBytesMax)
     }
 
     /// What the machine has, or the container.
-    private static var machineBytes: Int {
+    package static var machineBytes: Int {
         let machine = Int(clamping: ProcessInfo.processInfo.physicalMemory)
         let bound: Int? = CgroupMemory.limit { try? String(contentsOfFile: $0, encoding: .utf8) }
         return min(machine, bound ?? machine)

@@ -19,7 +19,7 @@ extension CallOptions {
 public final class Connection: Sendable {
     public typealias Transport = EndpointTransport
     public let client: GRPCClient<Transport>
-    private let transport: Transport
+    let transport: Transport
     private let runner: Task<Void, Never>
 
     /// Connects in plaintext.

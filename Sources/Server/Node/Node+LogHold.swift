@@ -12,6 +12,10 @@ extension Node {
     /// Call it about once a second.
     func holdLogsIfUnverified() async {
         guard integrity.marks.unverifiedAt != nil else { return }
+        await holdLogs()
+    }
+
+    func holdLogs() async {
         holdLog()
         _ = await fellows.concurrentMap { [self] in await consistencyCalls.holdLog(of: party, at: address(of: $0)) }
     }

@@ -43,7 +43,7 @@ extension Node {
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)
         status.peers = probe.report
         status.isControllerUnreachable = controllerContact.isLost
-        status.balancesLeaders = options.balancesLeaders
+        status.balancesLeaders = options.balancesLeaders && !compaction.isRunning
         guard let replica else { return status }
         status.leaderAddress = leaderAddress
         // What a clock that is set by the network moves by is no news.

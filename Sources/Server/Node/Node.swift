@@ -37,6 +37,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let access: AccessControl
     let fence: NodeFence = NodeFence()
     let integrity: ReplicaIntegrity
+    let compaction: CompactionJob = CompactionJob()
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
@@ -102,7 +103,9 @@ final class Node<Machine: StateMachine>: Sendable {
                         id: ReplicaID(options.id), incarnation: incarnation, gid: options.gid,
                         address: options.address, founders: options.cluster, controllers: options.controllers,
                         directory: options.directory))))
-        engine = try directory.openEngine { (reader) throws(EngineError) in
+        var tuning: EngineTuning = options.tuning
+        tuning.limitWriteBuffers(freeDiskBytes: directory.freeBytes ?? 0)
+        engine = try directory.openEngine(tuning: tuning) { (reader) throws(EngineError) in
             try FamilyTable.validate(reader, for: makeMachine())
         }
         families = try FamilyTable(engine: engine)
@@ -112,6 +115,7 @@ final class Node<Machine: StateMachine>: Sendable {
         var log = log
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
+        log.info("\(tuning.summary(for: options.engine))")
         alarms = NodeAlarms(log: log)
         probe = PeerProbe(log: log)
         statusCalls = StatusCalls(security: options.outgoing)
@@ -298,8 +302,11 @@ final class Node<Machine: StateMachine>: Sendable {
             }
         }
         configuration.clientLoop = links.loop
+        configuration.rowCacheBytes = options.tuning.rowCacheBytes
         // A controller has no shards, each of which would want a family.
-        let loop = try NodeLoop(engine: engine, families: families, spareFamilies: options.isController ? 2 : 4)
+        let loop = try NodeLoop(
+            engine: engine, families: families, spareFamilies: options.isController ? 2 : 4,
+            readThreads: options.isController ? nil : (options.tuning.readThreads, max(1, options.cores / 2)))
         var isRunning = false
         defer { if !isRunning { loop.stop() } }
         let host = try ReplicaHost(
@@ -446,6 +453,7 @@ final class Node<Machine: StateMachine>: Sendable {
     }
 
     private func close() {
+        compaction.cancel()
         state.withLock { $0.loop }?.stop()
         links.stop()
         spaceTask.cancel()

@@ -59,6 +59,9 @@ public struct ServeOptions: Sendable {
     /// In milliseconds.
     package var heartbeatInterval: Int = Self.heartbeatIntervalDefault
     package var electionTimeout: Int = Self.electionTimeoutDefault
+    package var tuning: EngineTuning = EngineTuning()
+    /// This node's share of the machine's cores.
+    var cores: Int = 1
 
     package static let heartbeatIntervalDefault: Int = Int(RaftCore.Configuration().heartbeatInterval)
     package static let electionTimeoutDefault: Int = Int(RaftCore.Configuration().electionTimeout)

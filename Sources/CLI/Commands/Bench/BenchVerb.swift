@@ -16,18 +16,26 @@ struct BenchVerb: AsyncParsableCommand {
             discussion: """
                 Server CPU time is reported for nodes on this machine.
 
+                The YCSB workloads are A (50% reads, 50% updates), B (95% reads), C (only reads), E (95% scans of up to \
+                100 keys, 5% inserts) and F (50% reads, 50% read-modify-writes). They first load --key-space keys.
+
                 Example:
                   flotilla bench cluster --work put --clients 1,64 --seconds 10
                 """)
         @OptionGroup var cluster: ClusterOptions
-        @Option(help: "put, get or mix (half and half).") var work: String = "put"
+        @Option(help: "put, get, mix (half and half), load, ycsb-a, ycsb-b, ycsb-c, ycsb-e or ycsb-f.") var work:
+            String = "put"
+        @Flag(help: "Use all keys of an earlier --work load. Without it, get and mix use at most 20000 keys.")
+        var loaded: Bool = false
+        @Option(help: "Benchmark the etcd member at HOST:PORT instead, over plaintext gRPC.") var etcd: String?
+        @Option(help: "Selects the sequence of keys and operations.") var seed: UInt64 = 0
         @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
         @Option(help: "Value size in bytes, 1 to 8388608.") var valueSize = 256
         @Option(help: "Seconds for each row, greater than 0.") var seconds = 10.0
         @Option(help: "Operations for each row, instead of seconds; at least 1.") var count: Int?
         @Option(help: "Number of distinct keys, at least 1.") var keySpace = 100_000
-        @Option(help: "Zipf exponent of the key distribution, 0 (uniform) to 10. YCSB uses 0.99.")
-        var zipf = 0.0
+        @Option(help: "Zipf exponent of the key distribution, 0 (uniform) to 10 (default: 0.99 for YCSB, otherwise 0).")
+        var zipf: Double?
         @Option(
             help: "Open-loop rate in operations per second, 0.1 to 10000000 (default: closed loop).")
         var rate: Double?
@@ -37,7 +45,11 @@ struct BenchVerb: AsyncParsableCommand {
         var streams = 1
 
         func validate() throws {
-            if ClusterBench.Work(rawValue: work) == nil { throw ValidationError("--work takes put, get or mix.") }
+            if ClusterBench.Work(rawValue: work) == nil {
+                throw ValidationError(
+                    "--work takes one of \(ClusterBench.Work.allCases.map(\.rawValue).joined(separator: ", ")).")
+            }
+            if let etcd { try requireAddress(etcd, "--etcd") }
             let numbers = clients.split(separator: ",").map { Int($0) ?? 0 }
             if numbers.isEmpty || numbers.contains(where: { !(1...1024).contains($0) }) {
                 throw ValidationError(
@@ -47,7 +59,7 @@ struct BenchVerb: AsyncParsableCommand {
             try require("--seconds", positiveSeconds: seconds)
             if let count { try require("--count", count, atLeast: 1) }
             try require("--key-space", keySpace, atLeast: 1)
-            try require("--zipf", zipf, in: 0...10)
+            if let zipf { try require("--zipf", zipf, in: 0...10) }
             if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations per second") }
             try require("--connections (--streams)", streams, atLeast: 1)
         }
@@ -58,10 +70,20 @@ struct BenchVerb: AsyncParsableCommand {
 
         func run() async throws {
             // Each of at most 1,024 callers uses one stream.
-            let client = cluster.makeClient(streamsPerNode: min(streams, 1_024))
+            let connections: Int = min(streams, 1_024)
+            if let address = etcd.flatMap({ Address(toCall: $0) }) {
+                return try await print(measure(EtcdTarget(address, connections: connections), servers: []))
+            }
+            let client = cluster.makeClient(streamsPerNode: connections)
             let controller = cluster.makeController()
             let config = try await report { () throws(ClientError) in try await controller.query() }
             let servers = findServerPIDs(Set(config.map.groups.values.flatMap(\.addresses)))
+            let results: [ClusterBench.Result] = try await measure(FlotillaTarget(client), servers: servers)
+            await client.shutdown()
+            try print(results)
+        }
+
+        private func measure(_ target: any BenchTarget, servers: [Int32]) async throws -> [ClusterBench.Result] {
             var results: [ClusterBench.Result] = []
             for number in clients.split(separator: ",").compactMap({ Int($0) }) {
                 var bench = ClusterBench()
@@ -71,17 +93,33 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.seconds = min(seconds, ArgumentLimits.waitSecondsMax)
                 bench.count = count
                 bench.keySpace = keySpace
-                bench.skew = zipf
+                bench.skew = zipf ?? (bench.work.isYCSB ? 0.99 : 0)
+                bench.usesDataSet = loaded || bench.work.isYCSB || bench.work == .load
+                bench.seed = seed &+ UInt64(results.count) << 32
                 bench.rate = rate
                 bench.serverPIDs = servers
                 let isTerminal = StandardError.isTerminal
                 var show: (@Sendable (Int) -> Void)?
                 if isTerminal { show = { @Sendable done in Self.show(done) } }
-                let result = await bench.run(client, progress: show)
+                if bench.work.isYCSB, !loaded, results.isEmpty {
+                    var load: ClusterBench = bench
+                    (load.work, load.clients, load.rate) = (.load, 16, nil)
+                    note("loading \(keySpace) keys")
+                    try Self.checkLoad(await load.run(on: target, progress: show))
+                }
+                let result = await bench.run(on: target, progress: show)
                 if isTerminal { note("\r") }
+                if bench.work == .load { try Self.checkLoad(result) }
                 results.append(result)
             }
-            await client.shutdown()
+            return results
+        }
+
+        private static func checkLoad(_ result: ClusterBench.Result) throws {
+            if let error = result.firstError { throw ClientError(.unavailable, "loading the keys failed: \(error)") }
+        }
+
+        private func print(_ results: [ClusterBench.Result]) throws {
             if cluster.format == .json { try writeJSON(results) } else { try StandardOutput.write(text(results)) }
             for result in results {
                 guard let rest = result.notBegun, rest > result.operations / 1_000 else { continue }

@@ -11,7 +11,7 @@ struct GroupVerb: AsyncParsableCommand {
         commandName: "group", abstract: "Run and manage shard groups.",
         subcommands: [
             Serve.self, Status.self, CheckCommand.self, MemberVerb.self, TransferLeaderCommand.self,
-            RecoverCommand.self,
+            CompactCommand.self, RecoverCommand.self,
         ])
 
     struct Serve: AsyncParsableCommand {

@@ -39,6 +39,7 @@ struct LocalVerb: AsyncParsableCommand {
     @Option(help: "Also serve the dashboard on this port, 0 to 65535; 0 picks a free port.") var dashboardPort: Int?
     @Option(help: "Memory limit per node for requests and responses, in MiB (default: see `group serve --help`).")
     var memoryBudget: Int?
+    @OptionGroup var sizing: SizingOptions
     @Option(help: "Transfer rate limit per node in MiB/s (default: unlimited).")
     var moveRate: Int?
     @Option(help: "Abort a migration after this many seconds without progress (see `group serve --help`).")
@@ -72,6 +73,9 @@ struct LocalVerb: AsyncParsableCommand {
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
         try require("--move-timeout", moveTimeout, in: ServeOptions.moveTimeoutRange, "seconds")
+        for kind in (0..<replicas).compactMap({ EngineKind(rawValue: engine($0)) }) {
+            try sizing.check(for: kind, nodesPerHost: nodeCount)
+        }
         if dashboardPort == nil, actions.allowActions || !actions.allowHost.isEmpty {
             throw ValidationError("--allow-actions and --allow-host are for the dashboard; give --dashboard-port.")
         }
@@ -81,6 +85,8 @@ struct LocalVerb: AsyncParsableCommand {
     }
 
     private static let respDistance = 50
+
+    private var nodeCount: Int { controllers + groups * replicas }
 
     private func respPort(_ group: Int, _ node: Int) -> Int { basePort + 100 * group + Self.respDistance + node }
 
@@ -152,7 +158,7 @@ struct LocalVerb: AsyncParsableCommand {
                         cluster.joined(separator: ","), "--controllers", controllerAddresses.joined(separator: ","),
                         "--db", "\(dataDir)/group-\(99 + group)-\(node)", "--engine", engine(node),
                         "--retain", "\(retain)", "--move-timeout", "\(moveTimeout)",
-                    ] + redisArguments(group, node))
+                    ] + redisArguments(group, node) + sizing.arguments)
             }
         }
         let children: [ChildProcess] = supervisor.processes
@@ -200,7 +206,8 @@ struct LocalVerb: AsyncParsableCommand {
         defer { close(log) }
         do throws(ChildFailure) {
             return try ChildProcess(
-                arguments + budget + rate + tls + ["--exit-with-parent"], input: lifeline, output: log, errors: log)
+                arguments + budget + rate + tls + ["--nodes-per-host=\(nodeCount)", "--exit-with-parent"],
+                input: lifeline, output: log, errors: log)
         } catch {
             note("flotilla: \(error)")
             throw Exit.failed

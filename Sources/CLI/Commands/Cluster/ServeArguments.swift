@@ -32,6 +32,9 @@ struct ServeArguments: ParsableArguments {
             """
     )
     var memoryBudget: Int?
+    @OptionGroup var sizing: SizingOptions
+    @Option(help: "Nodes that share this machine's memory and cores, 1 to 1024. Defaults are sized for one share.")
+    var nodesPerHost: Int = 1
     @Option(
         help:
             """
@@ -94,11 +97,14 @@ struct ServeArguments: ParsableArguments {
         if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
+        try require("--nodes-per-host", nodesPerHost, in: 1...1_024)
+        try sizing.check(for: engine, nodesPerHost: nodesPerHost)
     }
 
     /// Sets the log format and the Raft timeouts, and loads the node's certificates.
     func complete(_ options: inout ServeOptions) throws {
         ServerLog.use(logFormat)
+        try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
         (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)
         let log: SecurityLog = SecurityLog(level: logger.logLevel)
         options.securityLog = log

@@ -1,4 +1,4 @@
-// Wraps RocksDB's file system. Every version detects holes in the WAL; the write-side optimizations need 7.8.
+// Wraps RocksDB's file system. Every version detects holes in the WAL; only 7.8 omits the OPTIONS file.
 #include "file_system.h"
 
 #if __has_include(<rocksdb/version.h>)
@@ -20,21 +20,19 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
     explicit QuietFileSystem(flotilla_file_remover remove) : FileSystemWrapper(Default()), remove(remove) {}
 
     const char *Name() const override { return "FlotillaFiles"; }
-#if IS_TUNED_VERSION
 
     // With each family that is made or dropped, the options of all are written, synced and parsed again, and nobody writes meanwhile.
     // They are given at every opening, and RocksDB goes on without the file.
     rocksdb::IOStatus NewWritableFile(
         const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSWritableFile> *file,
         rocksdb::IODebugContext *context) override {
-        if (path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
+        if (IS_TUNED_VERSION && path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
             return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
         }
         auto status = FileSystemWrapper::NewWritableFile(path, options, file, context);
-        if (status.ok() && isLog(path)) *file = std::make_unique<flotilla::PaddedLog>(std::move(*file), path);
+        if (status.ok() && isLog(path)) *file = std::make_unique<flotilla::BoundedPreallocation>(std::move(*file));
         return status;
     }
-#endif
 
     rocksdb::IOStatus NewSequentialFile(
         const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSSequentialFile> *file,

@@ -1,83 +1,24 @@
-// RocksDB's write-ahead log, written over zeros that are on the disk already (decision 0049).
+// Wrappers for RocksDB's WAL files. Earlier releases wrote them over zeros, which a power failure can leave between records.
 //
 // The form of the file is RocksDB's (its wiki, "Write Ahead Log File Format"): blocks of 32 KiB with records, each behind a header
 // of checksum (4 bytes), length (2) and type (1). A header of zeros is room that was never used.
 #pragma once
 
-#include <fcntl.h>
 #include <rocksdb/file_system.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <atomic>
 #include <optional>
 #include <vector>
 
 namespace flotilla {
 
-// A sync of a file that has grown writes its size and its blocks' places too, which costs as much again as a few KiB of it.
-class PaddedLog final : public rocksdb::FSWritableFileOwnerWrapper {
+// RocksDB would reserve a whole write buffer's size on disk for each WAL file.
+class BoundedPreallocation final : public rocksdb::FSWritableFileOwnerWrapper {
   public:
-    PaddedLog(std::unique_ptr<rocksdb::FSWritableFile> file, const std::string &path)
-        : FSWritableFileOwnerWrapper(std::move(file)), descriptor(open(path.c_str(), O_WRONLY | O_CLOEXEC)) {}
+    using FSWritableFileOwnerWrapper::FSWritableFileOwnerWrapper;
 
-    ~PaddedLog() override { release(); }
-
-    rocksdb::IOStatus Append(
-        const rocksdb::Slice &data, const rocksdb::IOOptions &options, rocksdb::IODebugContext *context) override {
-        auto status = target()->Append(data, options, context);
-        if (status.ok()) pad(end += data.size());
-        return status;
-    }
-
-    rocksdb::IOStatus Append(
-        const rocksdb::Slice &data, const rocksdb::IOOptions &options, const rocksdb::DataVerificationInfo &,
-        rocksdb::IODebugContext *context) override {
-        return Append(data, options, context);
-    }
-
-    // RocksDB would reserve a whole write buffer's size on disk.
     void SetPreallocationBlockSize(size_t bytes) override {
-        target()->SetPreallocationBlockSize(std::min<size_t>(bytes, 16 << 20));
-    }
-
-    // May run beside `Append`.
-    rocksdb::IOStatus Sync(const rocksdb::IOOptions &options, rocksdb::IODebugContext *context) override {
-        uint64_t reached = end;
-        usualBytes = (3 * usualBytes + reached - std::min(reached, synced.exchange(reached))) / 4;
-        return target()->Sync(options, context);
-    }
-
-    rocksdb::IOStatus Close(const rocksdb::IOOptions &options, rocksdb::IODebugContext *context) override {
-        release();
-        return target()->Close(options, context);
-    }
-
-  private:
-    static constexpr size_t paddingBytes = 256 << 10;
-    // Where a sync takes more along, to write each byte twice costs what it saves.
-    static constexpr uint64_t syncedBytesMax = 32 << 10;
-
-    int descriptor;
-    std::atomic<uint64_t> end{0}, synced{0};
-    // Between two syncs. A log that is synced a few times only is not padded.
-    std::atomic<uint64_t> usualBytes{16 * syncedBytesMax};
-    uint64_t padded = 0;
-
-    // Without room for the zeros the log grows as it would.
-    void pad(uint64_t from) {
-        if (descriptor < 0 || from < padded || std::max<uint64_t>(usualBytes, from - synced) > syncedBytesMax) return;
-        static const std::vector<char> *zeros = new std::vector<char>(paddingBytes);
-        padded = from + paddingBytes;
-        [[maybe_unused]] auto written = pwrite(descriptor, zeros->data(), paddingBytes, off_t(from));
-    }
-
-    // Zeros that stay are not read as records.
-    void release() {
-        if (descriptor < 0) return;
-        if (padded > end) [[maybe_unused]] int failed = ftruncate(descriptor, off_t(end));
-        close(descriptor);
-        descriptor = -1;
+        target()->SetPreallocationBlockSize(std::min<size_t>(bytes, 4 << 20));
     }
 };
 

@@ -74,12 +74,40 @@ public enum Flotilla_V1_Status: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "Compact" metadata.
+        public enum Compact: Sendable {
+            /// Request type for "Compact".
+            public typealias Input = Flotilla_V1_CompactionRequest
+            /// Response type for "Compact".
+            public typealias Output = Flotilla_V1_CompactionStatus
+            /// Descriptor for "Compact".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Status"),
+                method: "Compact",
+                type: .unary
+            )
+        }
+        /// Namespace for "GetCompaction" metadata.
+        public enum GetCompaction: Sendable {
+            /// Request type for "GetCompaction".
+            public typealias Input = Flotilla_V1_CompactionRequest
+            /// Response type for "GetCompaction".
+            public typealias Output = Flotilla_V1_CompactionStatus
+            /// Descriptor for "GetCompaction".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Status"),
+                method: "GetCompaction",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "flotilla.v1.Status" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Node.descriptor,
             Members.descriptor,
             ChangeMembers.descriptor,
-            TransferLeader.descriptor
+            TransferLeader.descriptor,
+            Compact.descriptor,
+            GetCompaction.descriptor
         ]
     }
 }
@@ -169,6 +197,38 @@ extension Flotilla_V1_Status {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_TransferLeaderRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_MembersResponse>
+
+        /// Handle the "Compact" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_CompactionRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_CompactionStatus` messages.
+        func compact(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_CompactionRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CompactionStatus>
+
+        /// Handle the "GetCompaction" method.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_CompactionRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_CompactionStatus` messages.
+        func getCompaction(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_CompactionRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CompactionStatus>
     }
 
     /// Service protocol for the "flotilla.v1.Status" service.
@@ -242,6 +302,38 @@ extension Flotilla_V1_Status {
             request: GRPCCore.ServerRequest<Flotilla_V1_TransferLeaderRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>
+
+        /// Handle the "Compact" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_CompactionStatus` message.
+        func compact(
+            request: GRPCCore.ServerRequest<Flotilla_V1_CompactionRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus>
+
+        /// Handle the "GetCompaction" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_CompactionStatus` message.
+        func getCompaction(
+            request: GRPCCore.ServerRequest<Flotilla_V1_CompactionRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus>
     }
 
     /// Simple service protocol for the "flotilla.v1.Status" service.
@@ -313,6 +405,38 @@ extension Flotilla_V1_Status {
             request: Flotilla_V1_TransferLeaderRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_MembersResponse
+
+        /// Handle the "Compact" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_CompactionRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_CompactionStatus` to respond with.
+        func compact(
+            request: Flotilla_V1_CompactionRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_CompactionStatus
+
+        /// Handle the "GetCompaction" method.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_CompactionRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_CompactionStatus` to respond with.
+        func getCompaction(
+            request: Flotilla_V1_CompactionRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_CompactionStatus
     }
 }
 
@@ -364,6 +488,28 @@ extension Flotilla_V1_Status.StreamingServiceProtocol {
                 )
             }
         )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Status.Method.Compact.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CompactionRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CompactionStatus>(),
+            handler: { request, context in
+                try await self.compact(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Status.Method.GetCompaction.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CompactionRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CompactionStatus>(),
+            handler: { request, context in
+                try await self.getCompaction(
+                    request: request,
+                    context: context
+                )
+            }
+        )
     }
 }
 
@@ -408,6 +554,28 @@ extension Flotilla_V1_Status.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_MembersResponse> {
         let response = try await self.transferLeader(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func compact(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_CompactionRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CompactionStatus> {
+        let response = try await self.compact(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func getCompaction(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_CompactionRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CompactionStatus> {
+        let response = try await self.getCompaction(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -463,6 +631,32 @@ extension Flotilla_V1_Status.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_MembersResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_MembersResponse>(
             message: try await self.transferLeader(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func compact(
+        request: GRPCCore.ServerRequest<Flotilla_V1_CompactionRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus> {
+        return GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus>(
+            message: try await self.compact(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func getCompaction(
+        request: GRPCCore.ServerRequest<Flotilla_V1_CompactionRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus> {
+        return GRPCCore.ServerResponse<Flotilla_V1_CompactionStatus>(
+            message: try await self.getCompaction(
                 request: request.message,
                 context: context
             ),
@@ -562,6 +756,48 @@ extension Flotilla_V1_Status {
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_MembersResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_MembersResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Compact" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CompactionRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CompactionStatus` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func compact<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CompactionRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CompactionStatus>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "GetCompaction" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CompactionRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CompactionStatus` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func getCompaction<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CompactionRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CompactionStatus>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -708,6 +944,70 @@ extension Flotilla_V1_Status {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "Compact" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CompactionRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CompactionStatus` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func compact<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CompactionRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CompactionStatus>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Status.Method.Compact.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "GetCompaction" method.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CompactionRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CompactionStatus` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func getCompaction<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CompactionRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CompactionStatus>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Status.Method.GetCompaction.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -817,6 +1117,60 @@ extension Flotilla_V1_Status.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_TransferLeaderRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_MembersResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Compact" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func compact<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.compact(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CompactionRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CompactionStatus>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "GetCompaction" method.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_CompactionRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func getCompaction<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.getCompaction(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CompactionRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CompactionStatus>(),
             options: options,
             onResponse: handleResponse
         )
@@ -944,6 +1298,68 @@ extension Flotilla_V1_Status.ClientProtocol {
             metadata: metadata
         )
         return try await self.transferLeader(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Compact" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Starts to compact this node's engine, unless it is already compacting, and responds at once.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func compact<Result>(
+        _ message: Flotilla_V1_CompactionRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.compact(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "GetCompaction" method.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func getCompaction<Result>(
+        _ message: Flotilla_V1_CompactionRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CompactionStatus>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_CompactionRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.getCompaction(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -56,6 +56,8 @@ package struct CallRule: Sendable {
         // The response lists only the hot keys that the caller may read.
         "Status/Node": monitor,
         "Status/Members": monitor,
+        "Status/GetCompaction": monitor,
+        "Status/Compact": audited(Flotilla_V1_CompactionRequest.self),
         "Status/TransferLeader": audited(Flotilla_V1_TransferLeaderRequest.self),
         "Status/ChangeMembers": audited(Flotilla_V1_ChangeMembersRequest.self),
 

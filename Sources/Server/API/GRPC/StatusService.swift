@@ -41,10 +41,7 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
     func transferLeader(request: Flotilla_V1_TransferLeaderRequest, context: ServerContext) async throws
         -> Flotilla_V1_MembersResponse
     {
-        guard request.gid == node.options.gid.rawValue else {
-            throw KvError(
-                .failedPrecondition, "this node belongs to group \(node.options.gid), not group \(request.gid)")
-        }
+        try checkGroup(request.gid)
         try await node.transferLeadership(to: request.hasTarget ? ReplicaID(request.target) : nil)
         return try node.members().wire
     }
@@ -55,10 +52,28 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
         guard let change = MemberChange(request) else {
             throw KvError(.invalidArgument, "the request names no change")
         }
-        guard !request.hasGid || request.gid == node.options.gid.rawValue else {
-            throw KvError(
-                .failedPrecondition, "this node belongs to group \(node.options.gid), not group \(request.gid)")
-        }
+        if request.hasGid { try checkGroup(request.gid) }
         return try await node.change(change).wire
+    }
+
+    func compact(request: Flotilla_V1_CompactionRequest, context: ServerContext) async throws
+        -> Flotilla_V1_CompactionStatus
+    {
+        try checkGroup(request.gid)
+        try node.startCompaction()
+        return node.compactionStatus.wire
+    }
+
+    func getCompaction(request: Flotilla_V1_CompactionRequest, context: ServerContext) async throws
+        -> Flotilla_V1_CompactionStatus
+    {
+        try checkGroup(request.gid)
+        return node.compactionStatus.wire
+    }
+
+    private func checkGroup(_ gid: UInt64) throws(KvError) {
+        guard gid == node.options.gid.rawValue else {
+            throw KvError(.failedPrecondition, "this node belongs to group \(node.options.gid), not group \(gid)")
+        }
     }
 }

@@ -15,7 +15,7 @@ typedef bool (*flotilla_file_remover)(const char *path);
 /// Makes RocksDB report holes in its WAL and delete files through `remove`, which must be the same in every call.
 void flotilla_use_file_system(struct rocksdb_options_t *options, flotilla_file_remover remove);
 
-/// Whether this RocksDB version gets the tree memtable and the padded WAL, and writes no OPTIONS file.
+/// Whether this RocksDB version gets the tree memtable and writes no OPTIONS file.
 bool flotilla_rocksdb_is_tuned(void);
 
 #ifdef __cplusplus

@@ -51,18 +51,4 @@ package struct EngineTuning: Sendable, Equatable {
 
     /// The rest of the write buffers is for rows that are not yet durable, and for copies held by snapshots.
     var journalBytes: Int { writeBufferBytes * 2 / 5 }
-
-    package func summary(for kind: EngineKind) -> String {
-        var parts: [String] = ["row cache \(rowCacheBytes >> 20) MiB", "write buffers \(writeBufferBytes >> 20) MiB"]
-        if kind != .lmdb { parts.append("engine cache \(blockCacheBytes >> 20) MiB") }
-        parts.append("\(readThreads) read threads")
-        #if RocksDB
-            if kind == .rocksdb {
-                parts += [
-                    "\(backgroundJobs) background jobs", "\(openFiles) open files; \(RocksOptions.optimizations)",
-                ]
-            }
-        #endif
-        return "\(kind): " + parts.joined(separator: ", ")
-    }
 }

@@ -16,7 +16,7 @@ package enum EngineOption: String, CaseIterable, Sendable {
     package struct Invalid: Error, CustomStringConvertible {
         package let description: String
 
-        init(_ description: String) { self.description = description }
+        package init(_ description: String) { self.description = description }
     }
 
     /// Parts of the libraries' own option names. They only choose the message: every unlisted name is refused.

@@ -1,0 +1,32 @@
+package import Client
+internal import Keyspace
+
+/// A store that `ClusterBench` can drive.
+package protocol BenchTarget: Sendable {
+    /// A linearizable read. Returns whether the key exists.
+    func get(_ key: [UInt8], caller: Int) async throws -> Bool
+    func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws
+    /// Reads keys and values in order. Returns whether there were any.
+    func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool
+    /// Writes keys with one hash tag in one transaction.
+    func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws
+}
+
+/// The client picks a connection by `FlotillaClient.caller`.
+package struct FlotillaTarget: BenchTarget {
+    private let client: FlotillaClient
+
+    package init(_ client: FlotillaClient) { self.client = client }
+
+    package func get(_ key: [UInt8], caller: Int) async throws -> Bool { try await client.get(key) != nil }
+
+    package func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws { try await client.put(key, value) }
+
+    package func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool {
+        try await !client.scan(start: start, end: end, limit: limit).isEmpty
+    }
+
+    package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {
+        _ = try await client.transact(KvTransaction(pairs.map { KeyStep($0.key, .set(value: $0.value)) }))
+    }
+}

@@ -1,0 +1,37 @@
+import ArgumentParser
+import Engines
+import FlotillaCommandSupport
+import FlotillaServer
+
+struct SizingOptions: ParsableArguments {
+    @Option(
+        help: "Total size of a node's caches and write buffers in MiB, at least 32 (default: a quarter of its memory).")
+    var cacheSize: Int?
+    @Option(
+        help: ArgumentHelp(
+            "Override an engine setting; repeatable. See docs/operations/engines.md.", valueName: "name=value"))
+    var engineOption: [String] = []
+
+    var arguments: [String] {
+        (cacheSize.map { ["--cache-size=\($0)"] } ?? []) + engineOption.map { "--engine-option=\($0)" }
+    }
+
+    func validate() throws {
+        if let cacheSize { try require("--cache-size", cacheSize, in: EngineTuning.cacheMebibytesRange, "MiB") }
+    }
+
+    /// Checks the options for a group node.
+    func check(for engine: EngineKind, nodesPerHost: Int) throws {
+        var options: ServeOptions = ServeOptions(
+            id: 0, gid: GroupID(1), cluster: [], controllers: [], directory: "", engine: engine)
+        try apply(to: &options, nodesPerHost: nodesPerHost)
+    }
+
+    func apply(to options: inout ServeOptions, nodesPerHost: Int) throws {
+        do throws(EngineOption.Invalid) {
+            try options.size(nodesPerHost: nodesPerHost, cacheMebibytes: cacheSize, engineOptions: engineOption)
+        } catch {
+            throw ValidationError("--engine-option: \(error).")
+        }
+    }
+}

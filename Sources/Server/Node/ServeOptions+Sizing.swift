@@ -1,0 +1,26 @@
+package import Engines
+internal import FlotillaAdmission
+internal import FoundationEssentials
+
+extension ServeOptions {
+    private static let controllerCacheBytesMax: Int = 160 << 20
+
+    /// Sizes the node for an equal share of the machine or container. A controller stores little and takes less.
+    package mutating func size(nodesPerHost: Int, cacheMebibytes: Int?, engineOptions: [String]) throws(EngineOption
+        .Invalid)
+    {
+        let memory: Int = MemoryBudget.machineBytes / nodesPerHost
+        cores = max(1, ProcessInfo.processInfo.activeProcessorCount / nodesPerHost)
+        memoryBudgetMebibytes = memoryBudgetMebibytes ?? MemoryBudget.defaultBytes(ofMachine: memory) >> 20
+        let share: Int = min(
+            EngineTuning.defaultCacheBytes(memoryBytes: memory), isController ? Self.controllerCacheBytesMax : .max)
+        let fileLimit: Int = OpenFiles.raise()
+        tuning = try EngineTuning(
+            engine, cacheBytes: cacheMebibytes.map { $0 << 20 } ?? share, cores: cores,
+            openFiles: DescriptorBudget.engineShare(limit: fileLimit), options: engineOptions)
+        if let files = tuning.overrides[.openFiles], files > fileLimit / 2 {
+            throw EngineOption.Invalid(
+                "max_open_files may be at most half of the limit of \(fileLimit) open files (ulimit -Hn)")
+        }
+    }
+}
