@@ -71,7 +71,8 @@ def typed_steps():
 
     commands = f"""hset h a 1 b 2, hincrbyfloat h a 0.5, rpush l {"x" * 1100} a b, lpop l, linsert l after a c,
         sadd s a b c d, spop s 2, zadd z -1 a 2 {"y" * 500} 3 c, zpopmin z, setbit bits 9 1, xadd x * a 1, xadd x * b 2,
-        xgroup|create x g 0, xadd x 9999999 c 3, xclaim x g c 0 9999999 force, xtrim x maxlen 2, rpush long {"e " * 40}"""
+        xgroup|create x g 0, xadd x 9999999 c 3, xclaim x g c 0 9999999 force, xtrim x maxlen 2,
+        rpush long {"e " * 40}"""
     # Script effects without commands, and with a digest that does not match.
     effects = [encode("h", 35, "\0", 0), encode("h", 35, "\0", 1, 1, step("hset h c 3"), "stale", 1, 0, 0)]
     return [*map(step, commands.split(",")), *effects, encode("h", 32), encode("long", 2, 0)]
@@ -156,7 +157,8 @@ def group_log(version):
         batch = [(0, 0, 1, "b1", 1, "x" * 600, 0, 0), (0, 0, 1, "b1", 0), (0, 0, 1, "b2", 3, "y")] * 2
         for stamp in ((0,), (1, origin, session())):
             log.append((20, 24, *stamp, len(batch) - 1, *(encode(*transaction) for transaction in batch)))
-        log.extend((20, 17, 1, origin, encode(token(), now() + 60_000, len(log), 0), 0, 0, 1, step) for step in typed_steps())
+        for step in typed_steps():
+            log.append((20, 17, 1, origin, session(), 0, 0, 1, step))
     return log + [(9,)] * 20
 
 
