@@ -97,7 +97,9 @@ public final class GroupNode: Sendable {
                     return node.failToStart(error)
                 }
                 let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
+                    let isNew: Bool = group.map?.number != $0.number
                     group.note($0)
+                    if isNew { waits.renewAll() }
                     pipeline.forwarder.adopt($0)
                 }
                 await withDiscardingTaskGroup { tasks in

@@ -36,6 +36,7 @@ import overload_checks  # noqa: F401
 import package_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_application_checks  # noqa: F401
+import redis_blocking_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_differential_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401

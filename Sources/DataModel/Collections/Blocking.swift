@@ -41,3 +41,20 @@ extension TypedCommand {
         }
     }
 }
+
+extension TypedCommand {
+    /// The group that an `XREADGROUP` reads for.
+    public var consumerGroup: [UInt8]? {
+        spec.timeout == .blockOption ? (try? StreamRead(arguments))?.member?.group : nil
+    }
+}
+
+extension Transaction {
+    /// The only command, if it is one that blocks.
+    public var blockingCommand: (command: TypedCommand, blocking: Blocking)? {
+        guard traits.contains(.typed), commands.count == 1, let command = commands[0] as? TypedCommand else {
+            return nil
+        }
+        return command.blocking.map { (command, $0) }
+    }
+}

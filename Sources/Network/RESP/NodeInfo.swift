@@ -6,6 +6,7 @@ public struct NodeInfo: Sendable {
     public var port = 0
     public var uptimeSeconds: UInt64 = 0
     public var clients = 0
+    public var blockedClients: Int = 0
     public var memoryBytes: UInt64 = 0
     public var commands: UInt64 = 0
     public var replication: Replication = Replication()
@@ -39,7 +40,7 @@ public struct NodeInfo: Sendable {
                     ("uptime_in_days", "\(uptimeSeconds / 86_400)"),
                 ]
             ),
-            ("Clients", [("connected_clients", "\(clients)")]),
+            ("Clients", [("connected_clients", "\(clients)"), ("blocked_clients", "\(blockedClients)")]),
             ("Memory", [("used_memory", "\(memoryBytes)"), ("maxmemory", "0"), ("maxmemory_policy", "noeviction")]),
             ("Persistence", [("loading", "0"), ("aof_enabled", "1"), ("aof_last_write_status", "ok")]),
             ("Stats", [("total_commands_processed", "\(commands)")]),

@@ -37,6 +37,10 @@ package struct WaitQueues: Sendable {
 
     package func hasClients(on key: [UInt8]) -> Bool { queues[key] != nil }
 
+    package func hasClients(aheadOf client: BlockedClient) -> Bool {
+        client.queue != nil && client.keys.allSatisfy { queues[$0]?[client.queue] != nil }
+    }
+
     /// Adds a client or renews its lease. While the table is full, a new client has to wait for a later renewal.
     ///
     /// - Parameter waited: keeps the order when clients register with a shard's new owner.

@@ -46,10 +46,12 @@ extension Node where Machine == GroupMachine {
     /// Updates the fence as the replica applies its log. Returns when the task is cancelled.
     func maintainFence() async {
         var term: Term?
+        var snapshots: UInt64?
         await repeatOnChange {
             // A snapshot may have brought an outdated shard since the last update.
             let isNewTerm: Bool = exchange(&term, with: host?.status.term) != term
-            if isNewTerm || fence.current != nil { try? await updateFence() }
+            let hasNewSnapshot: Bool = exchange(&snapshots, with: host?.status.snapshotsInstalled) != snapshots
+            if isNewTerm || hasNewSnapshot || fence.current != nil { try? await updateFence() }
             return fence.current == nil ? 1_000 : 100
         }
     }

@@ -58,6 +58,7 @@ extension RequestPipeline {
     }
 
     func applied(_ request: Request, _ result: ProposalResult<GroupReply>, in group: LocalGroup) {
+        group.writeObserver.report(request.batch.map { ([$0.first] + $0.rest).flatMap { $0.writtenKeys } } ?? [])
         switch result {
         case .applied(_, .key(let written)): reply(to: request, .written(written))
         case .applied(_, .transacted(let outcome)):

@@ -18,7 +18,7 @@ final class WaitCoordinator: Sendable {
         let since: UInt64
         let wake: @Sendable () -> Void
         /// The nodes that it is registered with.
-        var members: [String] = []
+        var members: Set<String> = []
         /// The key versions that it was last woken for.
         var versions: [[UInt8]: UInt64] = [:]
     }
@@ -41,7 +41,7 @@ final class WaitCoordinator: Sendable {
 
     func run() async {
         while (try? await Task.sleep(for: .seconds(1))) != nil {
-            for id in local.withLock({ Array($0.keys) }) { register(id) }
+            renewAll()
             let (keys, nodes): ([[UInt8]], Set<String>) = update {
                 $0.expire(now: HostClock.monotonic())
                 return ($0.keys, $0.nodes)
@@ -81,6 +81,11 @@ final class WaitCoordinator: Sendable {
         register(client.id)
     }
 
+    var blockedCount: Int { local.withLock { $0.count } }
+
+    /// Whether this node knows of a competing client on each of the keys.
+    func hasClients(aheadOf client: BlockedClient) -> Bool { state.withLock { $0.queues.hasClients(aheadOf: client) } }
+
     /// For a client whose attempt was not executed.
     func wakeAgain(_ id: UInt64) { local.withLock { $0[id]?.versions = [:] } }
 
@@ -90,18 +95,23 @@ final class WaitCoordinator: Sendable {
         }
     }
 
+    /// Call it when the shard map changes, so that a migration's target has the whole queue before it serves the keys.
+    func renewAll() {
+        for (id, _) in local.withLock({ $0.map { ($0.key, $0.value.since) } }).sorted(by: { $0.1 < $1.1 }) {
+            register(id)
+        }
+    }
+
     private func register(_ id: UInt64) {
         guard let wait = local.withLock({ $0[id] }), let key = wait.client.keys.first else { return }
-        let members: [String] = owners(of: key)
+        let members: Set<String> = Set(owners(of: key) + [group.node.options.address])
         local.withLock { $0[id]?.members = members }
         for member in members { send(.wait(wait.client, waited: HostClock.monotonic() - wait.since), to: member) }
     }
 
-    /// Includes the target of a migration, which then has the queue when it takes over.
+    /// Includes the target of a migration.
     private func owners(of key: [UInt8]) -> [String] {
-        guard let map = group.map, let row = map.row(Slot.shard(of: key, shardCount: map.shardCount)) else {
-            return [group.node.options.address]
-        }
+        guard let map = group.map, let row = map.row(Slot.shard(of: key, shardCount: map.shardCount)) else { return [] }
         return Set([row.gid, row.move?.to ?? row.gid]).flatMap { map.groups[$0]?.addresses ?? [] }
     }
 

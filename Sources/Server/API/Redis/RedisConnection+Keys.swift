@@ -75,6 +75,8 @@ extension RedisConnection {
             case .reply(let number, let reply, let bytes, let isLast):
                 owed[number - first].bytes += bytes
                 if isLast { isEnding = true }
+                // Waiting for an element is not latency.
+                if blockingTask.take() != nil { owed[number - first].command?.start = HostClock.nanoseconds() }
                 finish(owed[number - first], with: reply)
             }
         }

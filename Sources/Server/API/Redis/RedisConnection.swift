@@ -98,6 +98,8 @@ final class RedisConnection: ChannelInboundHandler {
     var loginDeadline: Scheduled<Void>?
     var backlog: PipelineBacklog = PipelineBacklog()
     var chunksLeft: Int = 0
+    /// Cancelled when the client closes its side, so that no element is popped for a client that is gone.
+    var blockingTask: Task<Void, Never>?
     /// Pub/sub messages for the next write, and their charge in `load`.
     var pushes: (encoded: [UInt8], charged: Int) = ([], 0)
     /// The reply bytes that the client had accepted when the last completed probe began.
@@ -151,6 +153,7 @@ final class RedisConnection: ChannelInboundHandler {
         queue.removeWaitingReads()
         drainAfterClose()
         stallTimer?.cancel()
+        blockingTask?.cancel()
         loginDeadline.take()?.cancel()
         context.fireChannelInactive()
     }
@@ -176,6 +179,7 @@ final class RedisConnection: ChannelInboundHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
             hasHeardAll = true
+            blockingTask?.cancel()
             work(context)
         }
         context.fireUserInboundEventTriggered(event)
@@ -340,6 +344,19 @@ final class RedisConnection: ChannelInboundHandler {
             if let answer { add(answer, isMuted: isMuted) }
             isEnding = true
         case .take(let transaction, let session, let reading):
+            if transaction.traits.contains(.typed), conversation.lastCommand != "exec",
+                let call = BlockingCall(transaction, reading, desk, caller)
+            {
+                guard running == 0 else { return false }
+                if session == nil {
+                    block(call, bytes: transaction.payloadBytes, isMuted: isMuted)
+                } else {
+                    add(
+                        .error("ERR a blocking command cannot be numbered; use its non-blocking form"), isMuted: isMuted
+                    )
+                }
+                return true
+            }
             let isExclusive: Bool = !reading.questions.isEmpty
             guard running == 0 || !isExclusive else { return false }
             let number: Int = begin(Owed(reading: reading, isMuted: isMuted), isExclusive: isExclusive)
@@ -374,6 +391,19 @@ final class RedisConnection: ChannelInboundHandler {
             }
         }
         return true
+    }
+
+    private func block(_ call: BlockingCall, bytes: Int, isMuted: Bool) {
+        guard let arrivals else { return }
+        let pending: Owed = Owed(isMuted: isMuted)
+        pending.bytes = arrivals.charge(bytes)
+        let number: Int = begin(pending)
+        blockingTask = Task {
+            var call: BlockingCall = call
+            let (reply, isLast): (RESPValue, Bool) = await call.run()
+            arrivals.add(.reply(number: number, reply, bytes: arrivals.charge(reply.payloadBytes), isLast: isLast))
+        }
+        if hasHeardAll { blockingTask?.cancel() }
     }
 
     /// What takes many reads, or questions to other nodes, is found out beside the loop.

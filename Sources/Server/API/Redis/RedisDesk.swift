@@ -251,6 +251,7 @@ final class RedisDesk: Sendable {
         info.port = port.withLock { $0 }
         info.uptimeSeconds = (now - min(now, group.node.metrics.startedAt)) / 1_000
         info.clients = meters.clients.count
+        info.blockedClients = waits.blockedCount
         info.memoryBytes = ProcessUsage.now.residentBytes
         info.commands = meters.commands.value
         if NodeInfo.includes("replication", in: sections) {
