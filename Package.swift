@@ -242,6 +242,7 @@ var targets: [Target] = [
     .target(
         name: "FlotillaInspectCommands",
         dependencies: [
+            "FlotillaDataModel",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
         ],
         path: "Sources/CLI/Inspect", swiftSettings: settings),
@@ -279,6 +280,7 @@ var targets: [Target] = [
     .target(
         name: "FlotillaRestoreCommands",
         dependencies: [
+            "FlotillaDataModel",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "RaftLog", "Engines",
             argumentParser,
         ],
@@ -357,7 +359,10 @@ if !coreOnly {
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
             name: "Client",
-            dependencies: ["FlotillaAuth", "Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire", grpcCore],
+            dependencies: [
+                "FlotillaDataModel", "FlotillaAuth", "Bytes", "FlotillaTLS", "FlotillaClientCore", "Keyspace", "Wire",
+                grpcCore,
+            ],
             exclude: ["Core"],
             swiftSettings: settings),
         .testTarget(
@@ -424,6 +429,7 @@ if !coreOnly {
         .target(
             name: "FlotillaDashboard",
             dependencies: [
+                "FlotillaDataModel",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
                 "FlotillaHTTPService", "Keyspace",
@@ -443,6 +449,7 @@ if !coreOnly {
         .target(
             name: "FlotillaCommands",
             dependencies: [
+                "FlotillaDataModel",
                 "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",

@@ -1,4 +1,5 @@
 internal import FlotillaClientCore
+internal import FlotillaDataModel
 public import Keyspace
 
 /// Several steps at once, and keys that end.
@@ -44,17 +45,13 @@ extension FlotillaClient {
 
     /// How long a key is there still, by the time of its shard; `nil`: it isn't.
     public func remaining(_ key: [UInt8]) async throws(ClientError) -> Remaining? {
-        try Self.remaining(in: try await transact(KvTransaction([KeyStep(key, .read)])))
+        try Self.remaining(in: try await transactOnAnyType(KvTransaction([KeyStep(key, .read)])))
     }
 
     private static func remaining(in outcome: KvOutcome) throws(ClientError) -> Remaining? {
-        switch outcome.answers.last {
-        case .absent?: return nil
-        case .value(_, nil, _)?: return .endless
-        case .value(_, let end?, _)?:
-            return .time(.milliseconds(Int64(clamping: end - min(end, outcome.time))))
-        default: throw confused
-        }
+        if outcome.answers.last == .absent { return nil }
+        guard let header = outcome.answers.last?.header else { throw confused }
+        return header.expiry.map { .time(.milliseconds(Int64(clamping: $0 - min($0, outcome.time)))) } ?? .endless
     }
 
     /// What a key has.
@@ -100,7 +97,7 @@ extension FlotillaClient {
         let time = lifetime.map { KeyLifetime.lasts($0.wholeMilliseconds) } ?? .endless
         // One step: whoever hears of an error knows that neither was done, or that nobody knows.
         return try Self.remaining(
-            in: try await transact(KvTransaction([KeyStep(key, .limit(time)), KeyStep(key, .read)])))
+            in: try await transactOnAnyType(KvTransaction([KeyStep(key, .limit(time)), KeyStep(key, .read)])))
     }
 
     private func take(_ action: KeyAction, on key: [UInt8]) async throws(ClientError) -> KeyAnswer {

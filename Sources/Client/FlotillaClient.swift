@@ -32,7 +32,7 @@ public final class FlotillaClient: Sendable {
         public init() {}
     }
 
-    /// A pair of a scan.
+    /// A pair of a scan. The value of a Redis collection is empty.
     public typealias Pair = (key: [UInt8], value: [UInt8])
 
     /// The number of a caller that keeps to one of the streams, as those of load generators do.
@@ -158,8 +158,17 @@ public final class FlotillaClient: Sendable {
     public func scan(
         start: [UInt8] = [], end: [UInt8] = [], limit: Int, keysOnly: Bool = false, take: ([Pair]) -> Bool
     ) async throws(ClientError) {
+        try await scanRecords(start: start, end: end, limit: limit, keysOnly: keysOnly) {
+            take($0.map { ($0.key, $0.value) })
+        }
+    }
+
+    /// Like `scan`, with `KvPair.type`.
+    package func scanRecords(start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, take: ([KvPair]) -> Bool)
+        async throws(ClientError)
+    {
         var cursors = try await newestShards().map { ShardCursor(shard: $0, next: start) }
-        var (merged, count, bytes): ([Pair], Int, Int) = ([], 0, 0)
+        var (merged, count, bytes): ([KvPair], Int, Int) = ([], 0, 0)
         let page = max(0, min(limit, 1_000))
         // The first pages of all shards at once, with about twice what each has part in; later ones as the merge uses them up.
         try await fill(
@@ -204,7 +213,7 @@ public final class FlotillaClient: Sendable {
     private struct ShardCursor: Sendable {
         let shard: ShardID
         var next: [UInt8]
-        var page: [Pair] = []
+        var page: [KvPair] = []
         var position = 0
         var isDone = false
 
@@ -213,10 +222,10 @@ public final class FlotillaClient: Sendable {
             self.next = next
         }
 
-        var head: Pair? { position < page.count ? page[position] : nil }
+        var head: KvPair? { position < page.count ? page[position] : nil }
         var needsPage: Bool { position >= page.count && !isDone }
 
-        mutating func takeHead() -> Pair? {
+        mutating func takeHead() -> KvPair? {
             defer { position += 1 }
             return head
         }
@@ -254,7 +263,7 @@ public final class FlotillaClient: Sendable {
         guard case .page(let pairs, let more) = try await carryOut(call, { _ in .scan(scan) }) else {
             throw Self.confused
         }
-        cursor.page = pairs.map { ($0.key, $0.value) }
+        cursor.page = pairs
         cursor.position = 0
         cursor.isDone = !more
         // The smallest key after the last one.

@@ -5,6 +5,10 @@ public final class PortableFamily {
     public let manifest: FamilyManifest
     private let directory: String
     private var held: (file: Int, chunk: Chunk)?
+    /// Keeps further chunks up to this size, for a reader that jumps between them.
+    package var cacheBytesMax: Int = 0 { didSet { trimCache() } }
+    private var cached: [Int: Chunk] = [:]
+    private var cachedBytes: Int = 0
     /// First keys of chunks that were read.
     private var firstKeys: [Int: [UInt8]] = [:]
 
@@ -74,6 +78,7 @@ public final class PortableFamily {
 
     func chunk(_ file: Int) throws(EngineError) -> Chunk {
         if let held, held.file == file { return held.chunk }
+        if let chunk = cached[file] { return chunk }
         held = nil
         let listed = manifest.files[file]
         let path = try ExportFile.path(listed, in: directory)
@@ -83,8 +88,17 @@ public final class PortableFamily {
         }
         let chunk = try Chunk(bytes, path: path)
         held = (file, chunk)
+        cached[file] = chunk
+        cachedBytes += bytes.count
+        trimCache()
         firstKeys[file] = chunk.show(0) { key, _ in Array(key) }
         return chunk
+    }
+
+    private func trimCache() {
+        while cachedBytes > cacheBytesMax, let file = cached.keys.randomElement() {
+            cachedBytes -= cached.removeValue(forKey: file)?.bytes.count ?? 0
+        }
     }
 
     private func firstKey(_ file: Int) throws(EngineError) -> [UInt8] {

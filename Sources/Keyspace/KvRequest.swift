@@ -83,6 +83,8 @@ public struct KvPair: Sendable, Equatable {
     public var value: [UInt8]
     /// In Unix milliseconds; `UInt64.max` for a key without a TTL, and 0 if it was not requested.
     package var expiry: UInt64 = 0
+    /// In a scan, the Redis type name of a collection, whose `value` is empty. `nil` for a string.
+    package var type: String?
 
     public init(key: [UInt8], value: [UInt8]) {
         self.key = key

@@ -267,6 +267,8 @@ public struct ShardStatus: Sendable, Equatable {
     public var state: State
     public var epoch: UInt64
     public var keys: UInt64
+    /// The shard is too large to count for a status that is not exact.
+    public var keysEstimated: Bool = false
     public var bytes: UInt64
     /// Requests for its keys that this node itself has answered, so that a sum over nodes counts each once.
     public var reads: UInt64

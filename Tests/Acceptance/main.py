@@ -12,6 +12,7 @@ import browser_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
 import compaction_checks  # noqa: F401
+import collection_tool_checks  # noqa: F401
 import compatibility_checks  # noqa: F401
 import config_checks  # noqa: F401
 import consistency_checks  # noqa: F401

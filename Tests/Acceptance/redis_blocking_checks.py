@@ -15,6 +15,7 @@ ENTRY = ("*", ("*", b"$s", ("*", ("*", b"$2-0", array("f", "v")))))
 CASES = [
     ("BLPOP a b 0", "RPUSH b x", array("b", "x")),
     ("BRPOP a 9", "RPUSH t x; RENAME t a", array("a", "x")),
+    ("BLPOP a 0", "EVAL redis.call('rpush','a','x') 0", array("a", "x")),
     ("BLMOVE a b LEFT LEFT 0", "MULTI; RPUSH a gone; DEL a; EXEC; RPUSH a x", b"$x"),
     ("BRPOPLPUSH c d 0", "BLMOVE b c LEFT LEFT 0", b"$x"),
     ("BLMPOP 0 2 a b LEFT COUNT 2", "RPUSH a x y", ("*", b"$a", array("x", "y"))),

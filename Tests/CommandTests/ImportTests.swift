@@ -42,6 +42,11 @@ import Testing
         ("key,value,endMs\na,1,1.79E+12", "2: endMs is"), ("key,value\n,1", "2: the key is empty"),
         ("key,value,shard\n61,62,0", "2: all keys"),
         (#"{"key":"a","value":1}"#, "1: value has"), (#"{"key":"a","#, "1: invalid JSON"),
+        (#"{"key":"a","type":"hash","items":[["f"]]}"#, "1: cannot add an item"),
+        (#"{"key":"a","type":"zset","items":[["m","x"]]}"#, "1: cannot add an item"),
+        (#"{"key":"a","type":"list+","items":[["x"]]}"#, "1: a list+ record"),
+        (#"{"key":"a","items":[["x"]]}"#, "1: the type"),
+        ("key,value,type\na,b,set\n", "2: a collection's items"),
         ("key,value,endMs,encoding\na,b", "2: the encoding"),
     ])
     func errorsNameTheLineAndTheCause(text: String, expected: String) {

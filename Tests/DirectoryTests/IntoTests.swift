@@ -1,5 +1,6 @@
 import ArgumentParser
 import Engines
+import FlotillaDataModel
 import FlotillaInspect
 import FlotillaRestoreCommands
 import Foundation
@@ -25,6 +26,10 @@ private final class StandIn: KeyDestination {
     var values: [[UInt8]: [UInt8]] { state.withLock { $0.values } }
     var puts: Int { state.withLock { $0.puts } }
     func set(_ key: String, _ value: String) { state.withLock { $0.values[bytes(key)] = bytes(value) } }
+
+    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool {
+        throw DestinationError(.refused, "these archives hold no collections")
+    }
 
     func clusterID() async throws(DestinationError) -> String { state.withLock { $0.id } }
 

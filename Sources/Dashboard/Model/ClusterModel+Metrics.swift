@@ -17,6 +17,7 @@ extension ClusterModel {
         return Answer.Metrics(
             totalNodes: all.reduce(0) { $0 + $1.nodes.count }, healthyNodes: healthyNodes,
             totalStorage: all.lazy.map(Self.storage).total, totalKeys: totalKeys,
+            keysEstimated: servedShards.contains { $0.keysEstimated } ? true : nil,
             totalShards: config?.map.shardCount ?? 0,
             averageLoad: groups.isEmpty ? 0 : (Double(owned) / Double(groups.count)).rounded3,
             updatedAt: observedText, storageCapacity: capacity.total, storageFree: capacity.free,
@@ -53,11 +54,13 @@ extension ClusterModel {
     }
 
     /// Of all shards, at those who serve them.
-    private var totalKeys: UInt64 {
-        (config?.map.shardIDs ?? []).lazy.map { shard in
-            guard let gid = config?.map.row(shard)?.gid, gid != .none else { return 0 }
-            return group(gid)?.shard(shard)?.keys ?? 0
-        }.total
+    private var totalKeys: UInt64 { servedShards.lazy.map(\.keys).total }
+
+    private var servedShards: [ShardStatus] {
+        (config?.map.shardIDs ?? []).compactMap { shard in
+            guard let gid = config?.map.row(shard)?.gid, gid != .none else { return nil }
+            return group(gid)?.shard(shard)
+        }
     }
 
     /// The node that is farthest behind of those that answer; `nil` if none does. One that is down is told elsewhere.

@@ -51,6 +51,7 @@ extension ClusterModel {
                 return Answer.ShardGroup(
                     groupId: group.gid, nodes: answers(of: group), shards: shards, totalStorage: Self.storage(group),
                     leaderId: group.leader?.id, keys: reports.lazy.map(\.keys).total,
+                    keysEstimated: reports.contains { $0.keysEstimated } ? true : nil,
                     bytes: reports.lazy.map(\.bytes).total, leaving: known[group.gid]?.isLeaving ?? false,
                     hasQuorum: group.hasQuorum, weight: Double((known[group.gid]?.weight ?? .one).rawValue) / 1_000)
             },
@@ -138,7 +139,8 @@ extension ClusterModel {
             let rates = group?.rates(ofShard: shard) ?? (reads: 0, writes: 0)
             return Answer.Shard(
                 shardId: shard, groupId: gid, state: Self.state(gid, group, report, move?.phase),
-                keys: report?.keys ?? 0, bytes: report?.bytes ?? 0, epoch: row.epoch,
+                keys: report?.keys ?? 0, keysEstimated: report?.keysEstimated == true ? true : nil,
+                bytes: report?.bytes ?? 0, epoch: row.epoch,
                 readsPerSecond: rates.reads.rounded3, writesPerSecond: rates.writes.rounded3,
                 move: move.map {
                     Answer.ShardMove(from: $0.from, to: $0.to, phase: Answer.MovePhase($0.phase))

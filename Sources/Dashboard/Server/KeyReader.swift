@@ -1,6 +1,7 @@
 internal import Bytes
 internal import Client
 internal import FlotillaDashboardModel
+internal import FlotillaDataModel
 internal import FlotillaHTTPService
 internal import FoundationEssentials
 internal import Keyspace
@@ -12,21 +13,46 @@ struct KeyReader: Sendable {
     /// A page ends there: it is for people.
     private static let pageBytesMax = 4 << 20
 
+    private static let previewItems: Int = 100
+
+    private struct Preview: Sendable {
+        var value: [UInt8] = []
+        var collection: Answer.CollectionSummary?
+        let version: UInt64
+        let remainingMs: UInt64?
+    }
+
     let client: FlotillaClient
     let view: ClusterView
 
     func get(_ question: HTTPQuestion) async throws -> Answer.KeyValue {
         guard let key = try bytes(question, "key") else { throw APIError(.badRequest, "give key= or keyBase64=") }
-        let found = try await client.record(key)
+        let found: Preview? = try await preview(key)
         guard let map = view.current.config?.map, map.shardCount > 0 else {
             throw APIError(.unavailable, "no controller has answered yet, so the shard map isn't known")
         }
         let shard = Slot.shard(of: key, shardCount: map.shardCount)
-        var remaining: UInt64?
-        if case .time(let time) = found?.remaining { remaining = UInt64(max(0, time / .milliseconds(1))) }
-        return Answer.KeyValue(
+        var answer: Answer.KeyValue = Answer.KeyValue(
             key: key, value: found?.value, shardId: shard, groupId: map[shard].gid, version: found?.version ?? 0,
-            remainingMs: remaining)
+            remainingMs: found?.remainingMs)
+        answer.collection = found?.collection
+        return answer
+    }
+
+    private func preview(_ key: [UInt8]) async throws -> Preview? {
+        let outcome: KvOutcome = try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)]))
+        guard let header = outcome.answers.first?.header else { return nil }
+        var preview: Preview = Preview(
+            version: header.version, remainingMs: header.expiry.map { $0 - min($0, outcome.time) })
+        if case .value(let value, _, _) = outcome.answers[0] {
+            preview.value = value
+        } else {
+            guard let page = try await client.collectionPage(of: key, limit: Self.previewItems) else { return nil }
+            preview.value = page.json
+            preview.collection = Answer.CollectionSummary(
+                type: page.type.name, elements: page.count, more: page.next != nil)
+        }
+        return preview
     }
 
     func scan(_ question: HTTPQuestion) async throws -> Answer.KeyPage {
@@ -51,9 +77,10 @@ struct KeyReader: Sendable {
         var shown = 0
         var read = 0
         while read < keys.count, shown < Self.pageBytesMax {
-            for (key, value) in try await values(of: keys[read..<min(read + Self.concurrencyMax, keys.count)]) {
-                pairs.append(Answer.KeyPage.Pair(key: key, value: value))
-                shown += key.count + min(value.count, Answer.KeyPage.valueBytesMax)
+            for (key, preview) in try await values(of: keys[read..<min(read + Self.concurrencyMax, keys.count)]) {
+                pairs.append(Answer.KeyPage.Pair(key: key, value: preview.value))
+                pairs[pairs.count - 1].collection = preview.collection
+                shown += key.count + min(preview.value.count, Answer.KeyPage.valueBytesMax)
             }
             read = min(read + Self.concurrencyMax, keys.count)
         }
@@ -62,16 +89,15 @@ struct KeyReader: Sendable {
     }
 
     /// In order; without those that were deleted since.
-    private func values(of keys: ArraySlice<[UInt8]>) async throws -> [(key: [UInt8], value: [UInt8])] {
-        let client = client
-        return try await withThrowingTaskGroup(of: (Int, [UInt8], [UInt8]?).self) { group in
+    private func values(of keys: ArraySlice<[UInt8]>) async throws -> [(key: [UInt8], value: Preview)] {
+        try await withThrowingTaskGroup(of: (Int, [UInt8], Preview?).self) { group in
             for (number, key) in keys.enumerated() {
                 group.addTask {
-                    let value: [UInt8]? = try await client.get(key)
+                    let value: Preview? = try await preview(key)
                     return (number, key, value)
                 }
             }
-            var found: [(Int, [UInt8], [UInt8])] = []
+            var found: [(Int, [UInt8], Preview)] = []
             for try await (number, key, value) in group { if let value { found.append((number, key, value)) } }
             return found.sorted { $0.0 < $1.0 }.map { ($0.1, $0.2) }
         }

@@ -48,13 +48,3 @@ extension TypedCommand {
         spec.timeout == .blockOption ? (try? StreamRead(arguments))?.member?.group : nil
     }
 }
-
-extension Transaction {
-    /// The only command, if it is one that blocks.
-    public var blockingCommand: (command: TypedCommand, blocking: Blocking)? {
-        guard traits.contains(.typed), commands.count == 1, let command = commands[0] as? TypedCommand else {
-            return nil
-        }
-        return command.blocking.map { (command, $0) }
-    }
-}

@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaDataModel
 internal import Keyspace
 public import RaftLog
 
@@ -12,6 +13,10 @@ public final class ArchiveView: ReadView {
     private let meta: [(key: [UInt8], value: [UInt8])]
     private let families: [FamilyID: PortableFamily]
 
+    /// The family whose collections are being read. Their elements are not stored in key order.
+    private var caching: PortableFamily?
+
+    private static let cacheBytes: Int = 64 << 20
     private static let log = FamilyID(2)
     private static let metaFamily = FamilyID(3)
     private static let firstFamily: UInt64 = 16
@@ -49,7 +54,13 @@ public final class ArchiveView: ReadView {
             let (first, end) = (lowerBound(lower), upper.map { lowerBound($0) } ?? meta.count)
             let rows = Array(meta[first..<max(first, end)])
             return RowsCursor(reverse ? rows.reversed() : rows, contents)
-        default: return try portable(family).cursor(lower: lower, upper: upper, reverse: reverse, reading: contents)
+        default:
+            if lower.count > 1, lower[0] == KeyRows.element, caching !== families[family] {
+                caching?.cacheBytesMax = 0
+                caching = families[family]
+                caching?.cacheBytesMax = Self.cacheBytes
+            }
+            return try portable(family).cursor(lower: lower, upper: upper, reverse: reverse, reading: contents)
         }
     }
 

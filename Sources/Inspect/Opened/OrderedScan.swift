@@ -27,9 +27,10 @@ final class KeyBuffer {
 
 extension InspectedGroup {
     /// Visits `lower..<upper` of a family in order until `body` returns false. Keys that don't ascend are damage: an
-    /// engine whose pages were changed may show them, and go round in circles.
+    /// engine whose pages were changed may show them, and go round in circles. `afterRow` may read the store, and `body` may not.
     func scan(
         _ family: FamilyID, _ name: String, lower: [UInt8] = [], upper: [UInt8]? = nil, _ progress: ReadProgress,
+        afterRow: () -> Bool = { true },
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
     ) throws(EngineError) {
         let place = place(of: family, name)
@@ -46,7 +47,7 @@ extension InspectedGroup {
             }
             guard let goOn else { return }
             guard isOrdered else { throw .corruption(place: "\(place): keys out of order") }
-            if !goOn { return }
+            if !goOn || !afterRow() { return }
         }
     }
 }

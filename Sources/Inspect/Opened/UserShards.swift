@@ -54,6 +54,24 @@ public struct UserShard {
         }
     }
 
+    /// Like `scan`, but gives collections to `collection`, which may read their elements.
+    public func scan(
+        prefix: [UInt8], _ progress: ReadProgress,
+        string: (_ key: UnsafeRawBufferPointer, _ record: UserRecord) -> Bool,
+        collection: (StoredCollection) -> Bool
+    ) throws(EngineError) {
+        let lower: [UInt8] = KeyRows.userKey(prefix)
+        var found: StoredCollection?
+        try group.scan(
+            family.family, family.name, lower: lower, upper: successor(ofPrefix: lower), progress,
+            afterRow: { found.map(collection) ?? true },
+            { row, record in
+                let key: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: row.dropFirst())
+                found = StoredCollection(key, row: record, in: self)
+                return found != nil || string(key, UserRecord(bytes: record))
+            })
+    }
+
     /// What a key has; `nil` if the shard lacks it.
     public func get(_ key: [UInt8]) throws(EngineError) -> UserValue? {
         try group.view.get(family.family, key: KeyRows.userKey(key)).map(KeyRecord.init(row:)).map { record in

@@ -108,6 +108,10 @@ public struct EntryReport: Encodable, Sendable {
                     batch.count > 1
                     ? "\(batch.count) transactions"
                     : "\(batch.first.commands.count) steps\(batch.first.isAllOrNothing ? ", all or nothing" : "")"
+                let commands: [any KeyCommand] = ([batch.first] + batch.rest).flatMap { $0.flattenedCommands }
+                let names: [String] = Set(commands.compactMap { ($0 as? TypedCommand)?.spec.name }).sorted()
+                if batch.traits.contains(.scriptEffects) { detail? += ", script effects" }
+                if !names.isEmpty { detail? += ": " + names.joined(separator: ", ") }
                 return
             }
             switch operation {

@@ -67,6 +67,7 @@ public struct ShardContents: Encodable, Sendable {
 
         func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
             guard key.first == KeyRows.user else {
+                if key.first == KeyRows.element { bytes += UInt64(key.count + value.count) }
                 if key.first == ShardRows.session { sessions += 1 }
                 hashes.session.add(key: key, value: value)
                 return

@@ -138,12 +138,15 @@ public struct DiffReport: Encodable, Sendable, Equatable {
         private let progress: ReadProgress
         private let order = KeyBuffer()
         private let place: String
+        private let shard: UserShard?
+        private var collection: (hash: ContentHash, bytes: Int)?
         private var key: [UInt8] = []
         private var value: [UInt8] = []
         private(set) var isAtEnd = false
 
         init(_ shard: UserShard?, _ prefix: [UInt8], _ progress: ReadProgress) throws(EngineError) {
             self.progress = progress
+            self.shard = shard
             if let shard {
                 let lower = KeyRows.userKey(prefix)
                 place = shard.group.place(of: shard.family.family, shard.family.name)
@@ -171,6 +174,9 @@ public struct DiffReport: Encodable, Sendable, Equatable {
             }
             if isOrdered == false { throw .corruption(place: "\(place): keys out of order") }
             isAtEnd = isOrdered == nil
+            if let shard, !isAtEnd {
+                collection = try StoredCollection(key.dropFirst(), row: value, in: shard)?.summary(progress)
+            }
         }
 
         func order(_ other: Run) -> Int {
@@ -188,7 +194,11 @@ public struct DiffReport: Encodable, Sendable, Equatable {
 
         /// Whatever their versions are: these tell how often something was written, not what.
         func hasSameValue(as other: Run) -> Bool {
-            value.withUnsafeBytes { own in
+            guard collection == nil, other.collection == nil else {
+                return collection?.hash == other.collection?.hash
+                    && KeyRows.end(ofRecord: value) == KeyRows.end(ofRecord: other.value)
+            }
+            return value.withUnsafeBytes { own in
                 other.value.withUnsafeBytes { other in
                     KeyRows.end(ofRecord: own) == KeyRows.end(ofRecord: other)
                         && KeyRows.value(ofRecord: own).elementsEqual(KeyRows.value(ofRecord: other))
@@ -197,7 +207,7 @@ public struct DiffReport: Encodable, Sendable, Equatable {
         }
 
         /// Of the value alone.
-        var valueBytes: Int { value.withUnsafeBytes { KeyRows.value(ofRecord: $0).count } }
+        var valueBytes: Int { collection?.bytes ?? value.withUnsafeBytes { KeyRows.value(ofRecord: $0).count } }
 
         func difference(_ shard: ShardID, _ kind: Difference.Kind) -> Difference {
             Difference(

@@ -1,6 +1,6 @@
 internal import Bytes
 public import Engines
-internal import FlotillaDataModel
+public import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
@@ -25,6 +25,8 @@ public final class ArchiveKeys {
         public var value: [UInt8]
         /// When the key ends, in Unix milliseconds; `nil`: it doesn't.
         public var end: UInt64?
+        /// The first page of a collection, whose `value` is its metadata.
+        public var page: CollectionPage?
 
         /// Bytes of key and value.
         public var bytes: Int { position.key.count + value.count }
@@ -90,6 +92,10 @@ public final class ArchiveKeys {
     ) throws(EngineError) -> Measure {
         var measure = Measure()
         for shard in shards {
+            // Verifies the chunks that hold elements.
+            try shard.group.scan(
+                shard.family.family, shard.family.name, lower: [KeyRows.element], upper: [KeyRows.element + 1], progress
+            ) { _, _ in true }
             try shard.scan(prefix: prefix, progress) { key, record in
                 measure.keys += 1
                 measure.bytes += UInt64(key.count + record.value.count)
@@ -118,6 +124,13 @@ public final class ArchiveKeys {
         cursor = try shards[place].cursor(prefix: prefix, from: position.key + [0])
     }
 
+    public func page(at position: Position, from cursor: [UInt8]) throws(EngineError) -> CollectionPage {
+        guard let collection = try shards.first(where: { $0.shard == position.shard })?.collection(position.key) else {
+            throw .mismatch("\(store.path) changed during the restore; start again")
+        }
+        return try collection.page(from: cursor)
+    }
+
     /// `nil` at the end.
     public func next() throws(EngineError) -> Record? {
         while place < shards.count {
@@ -125,11 +138,14 @@ public final class ArchiveKeys {
             let cursor: any Cursor
             if let open = self.cursor { cursor = open } else { cursor = try shard.cursor(prefix: prefix, from: prefix) }
             self.cursor = cursor
-            let record = try cursor.next { key, record in
-                Record(
+            var collection: StoredCollection?
+            var record: Record? = try cursor.next { key, record in
+                collection = StoredCollection(key.dropFirst(), row: record, in: shard)
+                return Record(
                     position: Position(shard: shard.shard, key: Array(key.dropFirst())),
                     value: Array(KeyRows.value(ofRecord: record)), end: KeyRows.end(ofRecord: record))
             }
+            record?.page = try collection?.page()
             if let record { return record }
             self.cursor = nil
             place += 1

@@ -18,6 +18,7 @@ final class ShardCheck {
     /// (key, end) of the records that end, and of the rows that say which do so first: the same set.
     private var endingKeys = ContentHash()
     private var keyEnds = ContentHash()
+    private var elements: ElementCheck = ElementCheck()
 
     init(shard: ShardID, shardCount: Int, sessionsRecorded: Int) {
         self.shard = shard
@@ -48,6 +49,9 @@ final class ShardCheck {
             guard KeyRows.isRecord(value) else { return wrong(userKey, "a record with unknown flags") }
             let home = Slot.shard(of: userKey, shardCount: shardCount)
             guard home == shard else { return wrong(userKey, "a key of shard \(home)") }
+            if KeyRows.type(ofFlags: value.first) != .string, !elements.addRecord(KeyRecord(row: Array(value))) {
+                wrong(userKey, "a collection with unreadable metadata")
+            }
             if KeyRows.end(ofRecord: value) != nil {
                 endingKeys.add(key: userKey, value: UnsafeRawBufferPointer(rebasing: value[1..<9]))
             }
@@ -56,9 +60,9 @@ final class ShardCheck {
                 key: UnsafeRawBufferPointer(rebasing: key[9...]), value: UnsafeRawBufferPointer(rebasing: key[1..<9]))
         case KeyRows.padding where key.count > 1: break
         case KeyRows.sample where key.count == 1, KeyRows.lastCollection where key.count == 1: break
-        case KeyRows.element where key.count > 9, KeyRows.garbage where key.count > 9,
-            ShardRows.result where key.count == 25:
-            break
+        case KeyRows.element where key.count > 9: elements.addElement(key)
+        case KeyRows.garbage where key.count > 9: elements.addGarbage(key)
+        case ShardRows.result where key.count == 25: break
         case ShardRows.session where key.count == 17:
             guard let row = try? SessionRow(encoded: Array(value)) else {
                 return wrong(key, "a session row that can't be read")
@@ -91,6 +95,7 @@ final class ShardCheck {
         if endingKeys != keyEnds {
             found("\(endingKeys.count) keys with a TTL do not match the \(keyEnds.count) rows of the expiry index")
         }
+        if !elements.finish() { found("the element rows do not match the sizes of the collections") }
         if openSessions != sessionsRecorded {
             found("\(openSessions) open sessions, and the shard's record counts \(sessionsRecorded)")
         }

@@ -172,7 +172,12 @@ package enum MetricsPage {
         func each(_ body: (ShardStatus, MetricsText.Labels) -> Void) {
             for shard in shards { body(shard, [("shard", "\(shard.shard)")]) }
         }
-        each { page.gauge("flotilla_shard_keys", "Keys, as the engine estimates them.", $0.keys, $1) }
+        each { page.gauge("flotilla_shard_keys", "Keys, estimated in a large shard.", $0.keys, $1) }
+        each {
+            page.gauge(
+                "flotilla_shard_keys_estimated", "1 if the key count is an estimate.", UInt64($0.keysEstimated ? 1 : 0),
+                $1)
+        }
         each {
             page.gauge("flotilla_shard_bytes", "Bytes of keys and values, as the engine estimates them.", $0.bytes, $1)
         }

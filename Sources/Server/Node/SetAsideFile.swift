@@ -10,7 +10,7 @@ internal import RaftLog
 struct SetAsideFile: ~Copyable {
     /// `Data` is encoded as base64.
     private struct Line: Encodable {
-        /// "key" for a user's key; "internal" and "state" rows are saved as they are stored.
+        /// "key" for a user's string; "internal" and "state" rows are saved as they are stored.
         var kind: String
         var key: Data
         var value: Data
@@ -89,7 +89,7 @@ struct SetAsideFile: ~Copyable {
     }
 
     private static func line(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Line {
-        guard key.first == KeyRows.user, KeyRows.isRecord(value) else {
+        guard key.first == KeyRows.user, KeyRows.isRecord(value), KeyRows.type(ofFlags: value.first) == .string else {
             return Line(kind: "internal", key: Data(key), value: Data(value))
         }
         return Line(

@@ -226,6 +226,9 @@ public struct GroupReader {
                     keysOnly || KeyRows.type(ofFlags: value.first) != .string
                     ? [] : KeyRows.value(ofRecord: Array(value))
                 pairs.append(KvPair(key: Array(key.dropFirst()), value: record))
+                if !keysOnly, case let type = KeyRows.type(ofFlags: value.first), type != .string {
+                    pairs[pairs.count - 1].type = type.name
+                }
                 if withExpiry, !keysOnly { pairs[pairs.count - 1].expiry = KeyRows.end(ofRecord: value) ?? .max }
                 bytes += key.count + record.count
             }

@@ -2,6 +2,7 @@ import ArgumentParser
 internal import Bytes
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
 import FlotillaInspect
 import FlotillaRestoreCommands
 internal import Keyspace
@@ -67,6 +68,12 @@ private struct LiveCluster: KeyDestination {
                 try await client.put(key, value)
             }
         } catch { throw DestinationError(error) }
+    }
+
+    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool {
+        do throws(ClientError) { return try await client.execute(transaction).isCarriedOut } catch {
+            throw DestinationError(error)
+        }
     }
 
     /// What has ended by now removes the key.

@@ -125,7 +125,8 @@ struct GroupVerb: AsyncParsableCommand {
                 text += tableText(
                     ["SHARD", "STATE", "KEYS", "BYTES"] + (exact ? ["CONTENT"] : []),
                     status.shards.map { shard -> [String] in
-                        let row = ["\(shard.shard)", shard.state.rawValue, "\(shard.keys)", "\(shard.bytes)"]
+                        let keys: String = (shard.keysEstimated ? "~" : "") + "\(shard.keys)"
+                        let row = ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
                         return exact ? row + [shard.exact?.userHash ?? ""] : row
                     })
                 text += "\n"

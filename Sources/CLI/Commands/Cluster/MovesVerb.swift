@@ -43,6 +43,8 @@ private struct MovesOutput: Encodable {
         var phase: String
         /// As the source estimates them.
         var keys: UInt64?
+        var keysEstimated: Bool?
+        var keysText: String { keys.map { keysEstimated == true ? "~\($0)" : "\($0)" } ?? "-" }
         /// Of the target's leader; absent if it doesn't answer, or hasn't begun.
         var step: String?
         var sinceMs: UInt64?
@@ -73,9 +75,10 @@ private struct MovesOutput: Encodable {
         moves = map.moves.map { shard, move in
             var row = Move(
                 shard: shard, from: move.from, to: move.to, epoch: move.epoch, phase: phaseName(move.phase))
-            row.keys = statuses.filter { $0.gid == move.from }.flatMap(\.shards).filter { $0.shard == shard }.map(
-                \.keys
-            ).max()
+            let largest: ShardStatus? = statuses.filter { $0.gid == move.from }.flatMap(\.shards).filter {
+                $0.shard == shard
+            }.max { $0.keys < $1.keys }
+            (row.keys, row.keysEstimated) = (largest?.keys, largest?.keysEstimated)
             let target = statuses.filter { $0.gid == move.to }
             let arrival = target.flatMap(\.arrivals).first { $0.shard == shard && $0.epoch == move.epoch }
             row.step = arrival?.step.rawValue
@@ -111,7 +114,7 @@ private struct MovesOutput: Encodable {
                 moves.map { move in
                     [
                         "\(move.shard)", move.from == .none ? "given up" : "\(move.from)", "\(move.to)", move.phase,
-                        move.step ?? "-", move.keys.map { "\($0)" } ?? "-",
+                        move.step ?? "-", move.keysText,
                         move.totalBytes.map { "\(humanBytes(move.copiedBytes ?? 0)) of \(humanBytes($0))" } ?? "-",
                         move.bytesPerSecond.map { "\(humanBytes($0))/s" } ?? "-",
                         move.behindBytes.map(humanBytes) ?? "-", move.sinceMs.map(seconds) ?? "-",

@@ -59,6 +59,7 @@ struct ShardOutput: Encodable {
     var groupId: GroupID
     var state: String
     var keys: UInt64
+    var keysEstimated: Bool
     var bytes: UInt64
     var epoch: UInt64
     var contentHash: String?
@@ -67,7 +68,7 @@ struct ShardOutput: Encodable {
         shardId = shard.shard
         groupId = gid
         state = shard.state.rawValue
-        keys = shard.keys
+        (keys, keysEstimated) = (shard.keys, shard.keysEstimated)
         bytes = shard.bytes
         epoch = shard.epoch
         contentHash = shard.exact?.userHash

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
 import FlotillaInspectCommands
 internal import Keyspace
 
@@ -14,6 +15,8 @@ struct ExportCommand: AsyncParsableCommand {
             """)
 
     enum Format: String, ExpressibleByArgument, CaseIterable { case json, jsonl, csv }
+
+    private static let concurrency: Int = 32
 
     @OptionGroup var cluster: ClusterOptions
     @Option(help: "JSON Lines (json or jsonl) or CSV.") var format: Format = .json
@@ -34,7 +37,8 @@ struct ExportCommand: AsyncParsableCommand {
                 while let key = start {
                     let (pairs, more): ([KvPair], Bool) = try await client.pageWithExpiries(
                         KvScan(shard: shard, start: key, end: range.end))
-                    try StandardOutput.write(encode(pairs))
+                    try StandardOutput.write(encode(pairs.filter { $0.type == nil }))
+                    count -= try await exportCollections(pairs.filter { $0.type != nil }.map { $0.key }, with: client)
                     if StandardOutput.isReaderGone { return }
                     count += pairs.count
                     start = more ? pairs.last.map { $0.key + [0] } : nil
@@ -46,6 +50,58 @@ struct ExportCommand: AsyncParsableCommand {
             throw error
         }
         note("exported \(count) keys")
+    }
+
+    /// Returns the number of keys that were deleted since the scan.
+    private func exportCollections(_ keys: [[UInt8]], with client: FlotillaClient) async throws -> Int {
+        var deleted: Int = 0
+        for start in stride(from: 0, to: keys.count, by: Self.concurrency) {
+            let window: ArraySlice<[UInt8]> = keys[start...].prefix(Self.concurrency)
+            let reads: [Task<KvOutcome, any Error>] = window.map { key in
+                let page: TypedCommand = CollectionPage.command(reading: key, limit: CollectionPage.transferItems)
+                return Task { try await client.execute(Transaction([page, GetString(key)])) }
+            }
+            for (key, read) in zip(window, reads) {
+                let results: [KeyAnswer] = try await read.value.answers
+                if let page = results.first.flatMap({ CollectionPage($0) }) {
+                    try await export(key, from: page, with: client)
+                } else if case .value(let value, let expiry, _)? = results.last {
+                    // A string has replaced the collection.
+                    var pair: KvPair = KvPair(key: key, value: value)
+                    pair.expiry = expiry ?? .max
+                    try StandardOutput.write(encode([pair]))
+                } else {
+                    deleted += 1
+                }
+            }
+        }
+        return deleted
+    }
+
+    private func export(_ key: [UInt8], from first: CollectionPage, with client: FlotillaClient) async throws {
+        try StandardOutput.write(encode(first, of: key, isFirst: true))
+        var latest: CollectionPage? = first
+        while let cursor = latest?.next, !StandardOutput.isReaderGone {
+            latest = try await client.collectionPage(of: key, from: cursor)
+            guard let page = latest, page.type == first.type else { break }
+            try StandardOutput.write(encode(page, of: key, isFirst: false))
+        }
+        guard latest?.version != first.version else { return }
+        let name: String = String(decoding: TerminalText.escape(key), as: UTF8.self)
+        note(
+            "flotilla: the \(first.type.name) \(name) changed during its export, so elements may be missing or repeated"
+        )
+    }
+
+    private func encode(_ page: CollectionPage, of key: [UInt8], isFirst: Bool) -> [UInt8] {
+        var output: [UInt8] = []
+        if format == .csv {
+            CSV.appendRow(
+                key: key, value: page.json, expiry: page.expiry, type: page.label(isFirst: isFirst), to: &output)
+        } else {
+            JSONText.appendLine(page, of: key, isFirst: isFirst, to: &output)
+        }
+        return output
     }
 
     private func encode(_ pairs: [KvPair]) -> [UInt8] {

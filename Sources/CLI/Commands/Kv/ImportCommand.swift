@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaDataModel
 import FoundationEssentials
 internal import Keyspace
 
@@ -73,14 +74,16 @@ struct ImportCommand: AsyncParsableCommand {
             defer { bar.clear() }
             while count < total {
                 let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1_000)
-                var (window, bytes): ([[UInt8]: TransferRecord], Int) = ([:], 0)
+                var (window, bytes): ([[UInt8]: [TransferRecord]], Int) = ([:], 0)
                 while count < total, window.count < Self.windowKeys, bytes < Self.windowBytes {
                     guard let record = try reader.next() else { throw ImportError("it has become shorter") }
-                    (count, bytes) = (count + 1, bytes + record.value.count)
+                    (count, bytes) = (count + 1, bytes + (record.collection?.bytes ?? record.value.count))
                     if case .until(let end) = record.expiry, end <= now {
                         expired += 1
+                    } else if record.collection?.isContinuation == true {
+                        window[record.key, default: []].append(record)
                     } else {
-                        window[record.key] = record
+                        window[record.key] = [record]
                     }
                 }
                 try await Self.write(Array(window.values), with: client)
@@ -97,14 +100,15 @@ struct ImportCommand: AsyncParsableCommand {
         return expired
     }
 
-    private static func write(_ records: [TransferRecord], with client: FlotillaClient) async throws {
+    private static func write(_ records: [[TransferRecord]], with client: FlotillaClient) async throws {
         try await withThrowingDiscardingTaskGroup { tasks in
             let executor: any TaskExecutor = FlotillaClient.executor()
             for lane in 0..<min(concurrency, records.count) {
                 tasks.addTask(executorPreference: executor) {
-                    for index in stride(from: lane, to: records.count, by: concurrency) {
-                        let record: TransferRecord = records[index]
-                        if record.expiry == .endless {
+                    for record in stride(from: lane, to: records.count, by: concurrency).flatMap({ records[$0] }) {
+                        if let part = record.collection {
+                            _ = try await client.execute(part.transaction(for: record.key, expiry: record.expiry))
+                        } else if record.expiry == .endless {
                             try await client.put(record.key, record.value)
                         } else {
                             _ = try await client.transact(

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import Keyspace
 
 extension KvVerb {
     struct Scan: AsyncParsableCommand {
@@ -8,7 +9,8 @@ extension KvVerb {
             commandName: "scan", abstract: "Print keys and values from all shards in key order.",
             discussion: """
                 Each line has a key, a tab and a value. On a terminal, non-printable bytes appear as \\xNN. Use \
-                -w json if the data contains tabs or newlines. --prefix can be combined with --start and --end.
+                -w json if the data contains tabs or newlines. --prefix can be combined with --start and --end. \
+                A Redis collection shows its type, such as (hash), instead of a value.
 
                 Example:
                   flotilla kv scan --prefix user: --limit 10
@@ -36,8 +38,12 @@ extension KvVerb {
             // One more than is printed says whether there are more.
             let asked = limit ?? Self.limitUsual + 1
             let client = cluster.makeClient(followerReads: followerReads)
-            var pairs = try await report { () throws(ClientError) in
-                try await client.scan(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly)
+            var pairs: [KvPair] = []
+            try await report { () throws(ClientError) in
+                try await client.scanRecords(start: range.start, end: range.end, limit: asked, keysOnly: keysOnly) {
+                    pairs += $0
+                    return true
+                }
             }
             let isCut = limit == nil && pairs.count > Self.limitUsual
             if isCut { pairs.removeLast() }
@@ -53,7 +59,8 @@ extension KvVerb {
             var failure: (any Error)?
             var isFirst: Bool = true
             try await report { () throws(ClientError) in
-                try await client.scan(start: range.start, end: range.end, limit: limit, keysOnly: keysOnly) { pairs in
+                try await client.scanRecords(start: range.start, end: range.end, limit: limit, keysOnly: keysOnly) {
+                    pairs in
                     do { try cluster.format == .json ? writeElements(pairs, isFirst: isFirst) : write(pairs) } catch {
                         failure = error
                     }
@@ -66,20 +73,24 @@ extension KvVerb {
         }
 
         /// Continues a JSON array.
-        private func writeElements(_ pairs: [FlotillaClient.Pair], isFirst: Bool) throws {
+        private func writeElements(_ pairs: [KvPair], isFirst: Bool) throws {
             let elements: String.UTF8View.SubSequence = try jsonText(pairs.map(object)).utf8.dropFirst().dropLast(
                 "\n]\n".count)
             try StandardOutput.write([UInt8(ascii: isFirst ? "[" : ",")] + elements)
         }
 
-        private func object(_ pair: FlotillaClient.Pair) -> JSONObject {
+        private func object(_ pair: KvPair) -> JSONObject {
             var object: JSONObject = JSONObject()
             object.setBytes("key", pair.key)
-            if !keysOnly { object.setBytes("value", pair.value) }
+            if let type = pair.type {
+                object.set("type", type)
+            } else if !keysOnly {
+                object.setBytes("value", pair.value)
+            }
             return object
         }
 
-        private func write(_ pairs: [FlotillaClient.Pair]) throws {
+        private func write(_ pairs: [KvPair]) throws {
             if cluster.format == .json { return try writeJSON(pairs.map(object)) }
             let isShown = StandardOutput.isTerminal
             var text: [UInt8] = []
@@ -87,6 +98,7 @@ extension KvVerb {
                 text += isShown ? TerminalText.escape(pair.key) : pair.key
                 if !keysOnly {
                     text.append(9)
+                    if let type = pair.type { text += "(\(type))".utf8 }
                     text += isShown ? TerminalText.escape(pair.value) : pair.value
                 }
                 text.append(10)

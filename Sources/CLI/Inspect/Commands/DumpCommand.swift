@@ -1,4 +1,5 @@
 public import ArgumentParser
+internal import FlotillaDataModel
 internal import FlotillaInspect
 
 /// The forms of `flotilla snapshot dump`.
@@ -11,8 +12,8 @@ public struct DumpCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
         commandName: "dump", abstract: "Export all records as JSON Lines, CSV or Redis commands.",
         discussion: """
-            json: one object per line. csv: key, value and shard, with non-printable bytes as \\xNN. resp: one \
-            SET command per record, for `redis-cli --pipe`. json and resp include expiry times; csv does not.
+            json: one object per line. csv: key, value and shard, with non-printable bytes as \\xNN. resp: \
+            commands for `redis-cli --pipe`. json and resp include expiry times; csv does not.
             """)
 
     @OptionGroup var place: PathArgument
@@ -28,8 +29,10 @@ public struct DumpCommand: ReadingCommand {
     func read(_ worker: Worker) throws {
         let selection = try selected.selection(hex)
         let store = try worker.open(place.path)
-        if format == .csv { try worker.output.write("key,value,shard\n") }
-        for shard in try worker.shards(of: store, selection) {
+        let shards: [UserShard] = try worker.shards(of: store, selection)
+        let hasTypes: Bool = try format == .csv && shards.contains { try $0.hasHadCollections() }
+        if format == .csv { try worker.output.write(hasTypes ? "key,value,shard,type\n" : "key,value,shard\n") }
+        for shard in shards {
             try shard.show(selection.prefix, worker) { key, record, buffer in
                 let value = record.value
                 switch format {
@@ -44,7 +47,7 @@ public struct DumpCommand: ReadingCommand {
                     cell(key, &buffer)
                     buffer.append(UInt8(ascii: ","))
                     cell(value, &buffer)
-                    buffer.append(contentsOf: ",\(shard.shard)\n".utf8)
+                    buffer.append(contentsOf: ",\(shard.shard)\(hasTypes ? ",string" : "")\n".utf8)
                 case .resp:
                     buffer.append(contentsOf: "*\(record.end == nil ? 3 : 5)\r\n$3\r\nSET\r\n$\(key.count)\r\n".utf8)
                     buffer.append(contentsOf: key)
@@ -56,6 +59,29 @@ public struct DumpCommand: ReadingCommand {
                     }
                 }
                 return true
+            } collection: {
+                try dump($0, in: shard, worker)
+                return true
+            }
+        }
+    }
+
+    private func dump(_ collection: StoredCollection, in shard: UserShard, _ worker: Worker) throws {
+        var commands: CollectionCommands = CollectionCommands(key: collection.key)
+        try collection.forEachPage(worker.progress) { page, isFirst in
+            try worker.output.write { buffer in
+                switch format {
+                case .json:
+                    JSONText.appendLine(
+                        page, of: collection.key, isFirst: isFirst, members: ",\"shard\":\(shard.shard)", to: &buffer)
+                case .csv:
+                    for bytes in [collection.key, page.json] {
+                        bytes.withUnsafeBytes { cell($0, &buffer) }
+                        buffer.append(UInt8(ascii: ","))
+                    }
+                    buffer += "\(shard.shard),\(page.label(isFirst: isFirst))\n".utf8
+                case .resp: buffer += commands.encode(page, isFirst: isFirst)
+                }
             }
         }
     }

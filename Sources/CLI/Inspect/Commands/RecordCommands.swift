@@ -1,5 +1,6 @@
 public import ArgumentParser
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import Keyspace
 
@@ -68,12 +69,13 @@ private struct RecordPrinter {
         let store = try worker.open(path)
         var left = limit ?? .max
         for shard in try worker.shards(of: store, selection) where left > 0 {
-            try shard.show(selection.prefix, worker) { key, record, buffer in
+            /// Without a record, it prints only the key.
+            func append(_ key: UnsafeRawBufferPointer, _ record: UserRecord?, to buffer: inout [UInt8]) {
                 if isJSON {
                     buffer.append(contentsOf: "{\"group\":\(shard.group.gid),".utf8)
                     JSONText.append("key", key, to: &buffer)
                     buffer.append(contentsOf: ",\"shard\":\(shard.shard)".utf8)
-                    if values {
+                    if let record {
                         buffer.append(UInt8(ascii: ","))
                         JSONText.append("value", record.value, to: &buffer)
                         if let end = record.end { buffer.append(contentsOf: ",\"endMs\":\(end)".utf8) }
@@ -82,11 +84,23 @@ private struct RecordPrinter {
                     buffer.append(contentsOf: "}\n".utf8)
                 } else {
                     hex.append(key, to: &buffer)
-                    if values {
+                    if let record {
                         buffer.append(UInt8(ascii: "\t"))
                         hex.append(record.value, to: &buffer)
                     }
                     buffer.append(10)
+                }
+            }
+            try shard.show(selection.prefix, worker) { key, record, buffer in
+                append(key, values ? record : nil, to: &buffer)
+                left -= 1
+                return left > 0
+            } collection: { collection in
+                if values {
+                    try collection.show(in: shard, worker, hex: hex, isJSON: isJSON, withKey: true)
+                } else {
+                    try worker.output.write { buffer in collection.key.withUnsafeBytes { append($0, nil, to: &buffer) }
+                    }
                 }
                 left -= 1
                 return left > 0
@@ -99,7 +113,8 @@ extension UserShard {
     /// Writes something for each record into the output, until `body` returns false.
     func show(
         _ prefix: [UInt8], _ worker: Worker,
-        _ body: (_ key: UnsafeRawBufferPointer, _ record: UserRecord, _ buffer: inout [UInt8]) -> Bool
+        _ body: (_ key: UnsafeRawBufferPointer, _ record: UserRecord, _ buffer: inout [UInt8]) -> Bool,
+        collection: (StoredCollection) throws -> Bool
     ) throws {
         var failure: (any Error)?
         try scan(prefix: prefix, worker.progress) { key, record in
@@ -109,8 +124,32 @@ extension UserShard {
                 return false
             }
             return goesOn
+        } collection: { found in
+            do { return try collection(found) } catch {
+                failure = error
+                return false
+            }
         }
         if let failure { throw failure }
+    }
+}
+
+extension StoredCollection {
+    /// Prints a line per page in JSON, and otherwise a line per item with tabs between its strings.
+    fileprivate func show(in shard: UserShard, _ worker: Worker, hex: HexOption, isJSON: Bool, withKey: Bool) throws {
+        try forEachPage(worker.progress) { page, isFirst in
+            try worker.output.write { buffer in
+                if isJSON {
+                    let members: String =
+                        ",\"group\":\(shard.group.gid),\"shard\":\(shard.shard),\"version\":\(page.version)"
+                    return JSONText.appendLine(page, of: key, isFirst: isFirst, members: members, to: &buffer)
+                }
+                let head: String = (withKey ? hex.text(key) + "\t" : "") + "(\(page.type.name))"
+                for item in page.items {
+                    buffer += "\(head)\t\(item.map { hex.text($0) }.joined(separator: "\t"))\n".utf8
+                }
+            }
+        }
     }
 }
 
@@ -139,6 +178,9 @@ public struct GetCommand: ReadingCommand {
         guard let (shard, record) = try store.get(bytes, selection) else {
             worker.note("flotilla: \(place.path) holds no key \(hex.text(bytes))")
             throw Exit.notFound
+        }
+        if let collection = try shard.collection(bytes) {
+            return try collection.show(in: shard, worker, hex: hex, isJSON: format.isJSON, withKey: false)
         }
         let value = record.value
         try worker.output.write { buffer in

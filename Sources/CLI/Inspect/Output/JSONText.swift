@@ -1,4 +1,5 @@
 internal import FlotillaCommandSupport
+package import FlotillaDataModel
 internal import FoundationEssentials
 
 /// JSON as the commands print it.
@@ -17,6 +18,20 @@ package enum JSONText {
         do { return try jsonText(value, isPretty: isPretty) } catch {
             throw Failure("encoding JSON: \(error)")
         }
+    }
+
+    /// One page of a collection as a line.
+    ///
+    /// - Parameter members: further members, each with a leading comma.
+    package static func appendLine(
+        _ page: CollectionPage, of key: [UInt8], isFirst: Bool, members: String = "", to buffer: inout [UInt8]
+    ) {
+        buffer += "{".utf8
+        key.withUnsafeBytes { append("key", $0, to: &buffer) }
+        buffer += "\(members),".utf8
+        buffer += page.jsonMembers(isFirst: isFirst)
+        if let expiry = page.expiry { buffer += ",\"endMs\":\(expiry)".utf8 }
+        buffer += "}\n".utf8
     }
 
     /// `"name":"text"`, or `"nameBase64":"…"` for bytes that are not UTF-8; straight into a buffer, for lines by the

@@ -1,6 +1,7 @@
 internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import Keyspace
 internal import Synchronization
@@ -204,11 +205,12 @@ package struct IntoRun {
         var patience = Patience(limit: request.patience, at: start)
         var savedAt = start
         var isRead = false
+        var largeCollection: Int?
         let keysBefore = progress.answered.keys
         defer { progress.answered = window.answered }
         var next = events.makeAsyncIterator()
         while true {
-            while !isRead, window.hasRoom, pacer.isOpen(at: clock()) {
+            while !isRead, largeCollection == nil, window.hasRoom, pacer.isOpen(at: clock()) {
                 let record: ArchiveKeys.Record?
                 do throws(EngineError) { record = try keys.next() } catch {
                     bar.clear()
@@ -222,6 +224,7 @@ package struct IntoRun {
                 pacer.take(at: clock())
                 let number = window.begin(record.position, bytes: record.bytes)
                 let key = request.prefix + record.position.key
+                if record.page.map(CollectionRestore.isLarge) == true { largeCollection = number }
                 send(number, key, record, isOver, feed)
             }
             if isRead, window.isEmpty { return }
@@ -229,6 +232,7 @@ package struct IntoRun {
             switch event {
             case .answered(let number, let wasWritten):
                 window.finish(number, wasWritten: wasWritten)
+                if largeCollection == number { largeCollection = nil }
                 if patience.answered(at: clock()) { tell("the cluster answers again") }
             case .failed(let error):
                 let advice = error.mayPass ? patience.failed(at: clock()) : .giveUp
@@ -261,13 +265,19 @@ package struct IntoRun {
         _ feed: AsyncStream<Event>.Continuation
     ) {
         let (destination, existing, pause) = (destination, request.existing, request.pause)
+        let collection: CollectionRestore? = record.page.map {
+            CollectionRestore(
+                key: key, position: record.position, first: $0, request: request, destination: destination)
+        }
         Task {
             while !isOver.isSet {
                 do throws(DestinationError) {
                     var wasWritten = true
-                    switch existing {
-                    case .overwrite: try await destination.put(key, record.value, end: record.end)
-                    case .keep: wasWritten = try await destination.putIfAbsent(key, record.value, end: record.end)
+                    switch (existing, collection) {
+                    case (_, let collection?): wasWritten = try await collection.run() || existing == .overwrite
+                    case (.overwrite, nil): try await destination.put(key, record.value, end: record.end)
+                    case (.keep, nil):
+                        wasWritten = try await destination.putIfAbsent(key, record.value, end: record.end)
                     }
                     feed.yield(.answered(number, wasWritten: wasWritten))
                     return

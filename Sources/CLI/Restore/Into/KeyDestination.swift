@@ -1,3 +1,5 @@
+package import FlotillaDataModel
+
 /// Where keys are put: a live cluster, or a test's stand-in for one.
 package protocol KeyDestination: Sendable {
     /// The cluster's id in 32 hexadecimal digits.
@@ -8,6 +10,8 @@ package protocol KeyDestination: Sendable {
     func put(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError)
     /// Returns whether the key was absent, and is there now.
     func putIfAbsent(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) -> Bool
+    /// Returns whether the transaction committed.
+    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool
 }
 
 /// Why a destination didn't do what it was asked to.

@@ -2,7 +2,7 @@
 
 import { attr, button, el, show, text } from "./dom.js";
 import { ago, presentTime } from "./times.js";
-import { bytes, count, exact, groupName } from "./format.js";
+import { about, bytes, count, exact, groupName } from "./format.js";
 import { get, moveShard } from "./api.js";
 
 export function dialog(title, ...content) {
@@ -63,7 +63,7 @@ export function confirmMove(shard, to, present) {
   const cancel = button("Cancel", () => node.close());
   const node = dialog(`Move shard ${shard.shardId}?`,
     facts([["Shard", String(shard.shardId)], ["From", shard.groupId ? groupName(shard.groupId) : "no group"], ["To", groupName(to)],
-      ["Holds", `${count(shard.keys)} keys, ${bytes(shard.bytes)}`]]),
+      ["Holds", `${about(shard)}${count(shard.keys)} keys, ${bytes(shard.bytes)}`]]),
     el("p", { class: "muted", text: "The shard stays available during the copy. Requests pause briefly at cutover." }),
     answer, el("div", { class: "actions" }, cancel, go));
   cancel.focus();

@@ -92,3 +92,8 @@ export function runs(numbers) {
   }
   return parts.join(", ");
 }
+
+/** Marks the key count of a shard, a group or the cluster if it is an estimate. */
+export function about(owner) {
+  return owner.keysEstimated ? "~" : "";
+}

@@ -2,7 +2,7 @@
 // is under it. A letter marks each state but Serving, so colour isn't the only sign.
 
 import { attr, el, text } from "./dom.js";
-import { bytes, count, plural, rate } from "./format.js";
+import { about, bytes, count, plural, rate } from "./format.js";
 
 export const measures = {
   keys: { label: "Keys", of: (shard) => shard.keys, format: (value) => `${count(value)} keys` },
@@ -188,6 +188,6 @@ export class HeatMap {
 export function describe(shard) {
   const owner = shard.groupId ? `group ${shard.groupId}` : "no group";
   const move = shard.move ? `, ${shard.move.phase} from ${shard.move.from} to ${shard.move.to}` : "";
-  return `Shard ${shard.shardId} · ${owner}${shard.pinned ? " (pinned)" : ""} · ${shard.state}${move} · ${count(shard.keys)} keys · ${bytes(shard.bytes)} · `
+  return `Shard ${shard.shardId} · ${owner}${shard.pinned ? " (pinned)" : ""} · ${shard.state}${move} · ${about(shard)}${count(shard.keys)} keys · ${bytes(shard.bytes)} · `
     + `${rate(shard.readsPerSecond)} reads, ${rate(shard.writesPerSecond)} writes`;
 }

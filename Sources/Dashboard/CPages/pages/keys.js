@@ -17,6 +17,11 @@ function wholeCharacters(content, most) {
   return end;
 }
 
+function sizeOf({ collection, bytes: length, truncated }) {
+  const size = collection ? `${collection.type}, ${plural(collection.elements, "element")}` : bytes(length);
+  return truncated || collection?.more ? `${size}, cut` : size;
+}
+
 export class Keys {
   constructor() {
     const { params } = route();
@@ -100,9 +105,9 @@ export class Keys {
     const version = answer.version > 0 ? `; version ${answer.version}` : "";
     const name = this.key.value ? "" : `${asText(bytesOf(answer, "key") ?? new Uint8Array()).slice(0, 80)}: `;
     text(this.found, answer.found
-      ? `✓ ${name}${bytes(answer.bytes)}${answer.truncated ? ", cut" : ""}${ends}${version}; ${where}`
+      ? `✓ ${name}${sizeOf(answer)}${ends}${version}; ${where}`
       : `${name}Not found; it would be in ${where}`);
-    attr(this.found, "title", exact(answer.bytes, " bytes"));
+    attr(this.found, "title", answer.collection ? null : exact(answer.bytes, " bytes"));
     if (answer.found) text(this.value, this.#written(bytesOf(answer, "value") ?? new Uint8Array()));
   }
 
@@ -171,12 +176,12 @@ export class Keys {
     if (short) {
       valueCell.append(button("Whole", () => {
         const node = dialog(`Value of ${asText(key).slice(0, 80)}`, el("pre", { class: "value", tabindex: "0", text: this.#written(value) }),
-          el("p", { class: "muted", text: pair.truncated ? `Truncated; the full value has ${exact(pair.bytes)} bytes.` : "" }),
+          el("p", { class: "muted", text: pair.collection ? sizeOf(pair) : pair.truncated ? `Truncated; the full value has ${exact(pair.bytes)} bytes.` : "" }),
           el("div", { class: "actions" }, button("Close", () => node.close(), { class: "primary" })));
       }, { class: "small", "aria-label": `Whole value of ${asText(key).slice(0, 80)}` }));
     }
-    text(size, `${bytes(pair.bytes)}${pair.truncated ? ", cut" : ""}`);
-    attr(size, "title", exact(pair.bytes, " bytes"));
+    text(size, sizeOf(pair));
+    attr(size, "title", pair.collection ? null : exact(pair.bytes, " bytes"));
   }
 
   close() {}

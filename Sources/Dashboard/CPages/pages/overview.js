@@ -1,7 +1,7 @@
 // Metrics Overview: problems first, then figures, then how they went.
 
 import { attr, el, keyed, show, text } from "./dom.js";
-import { bytes, count, exact, ms, plural, rate } from "./format.js";
+import { about, bytes, count, exact, ms, plural, rate } from "./format.js";
 import { Chart } from "./chart.js";
 import { problems, severityMarks } from "./problems.js";
 import { asText, bytesOf } from "./bytestext.js";
@@ -117,7 +117,7 @@ export class Overview {
       { name: "Storage used", value: bytes(metrics.totalStorage), exact: exact(metrics.totalStorage, " bytes") },
       { name: "Capacity", value: bytes(metrics.storageCapacity), exact: exact(metrics.storageCapacity, " bytes"),
         more: used === null ? "" : `${bytes(metrics.storageFree)} free, ${(used * 100).toFixed(0)} % full` },
-      { name: "Keys", value: count(metrics.totalKeys), exact: exact(metrics.totalKeys) },
+      { name: "Keys", value: about(metrics) + count(metrics.totalKeys), exact: about(metrics) + exact(metrics.totalKeys) },
       { name: "Shards", value: count(metrics.totalShards), more: moves.live.length > 0 ? `${moves.live.length} moving` : "none moving", link: address("shards") },
       { name: "Average load", value: exact(Math.round(metrics.averageLoad * 10) / 10), exact: exact(metrics.averageLoad), more: "shards per group" },
       { name: "Operations", value: rate(metrics.operationsPerSecond), exact: exact(metrics.operationsPerSecond, " per second") },

@@ -1,7 +1,7 @@
 // Shard Status: a heat map of all shards, and a table that sorts and filters.
 
 import { attr, button, el, field, keyed, later, select, setOptions, show, text } from "./dom.js";
-import { bytes, count, exact, plural, rate } from "./format.js";
+import { about, bytes, count, exact, plural, rate } from "./format.js";
 import { checkContent, confirmMove, groupMenu } from "./dialogs.js";
 import { dragShard } from "./drag.js";
 import { describe, HeatMap, measures, stateLetters } from "./heatmap.js";
@@ -55,7 +55,7 @@ export class Shards {
         text: (shard) => (stateLetters[shard.state] ? `${stateLetters[shard.state]} ${shard.state}` : shard.state),
         mark: (shard) => (shard.state === "Unowned" || shard.state === "Unknown" ? "error-text" : shard.state === "Serving" ? "" : "warning-text") },
       { id: "move", label: "Move", value: (shard) => (shard.move ? shard.move.to : null), text: (shard) => (shard.move ? `${shard.move.from} → ${shard.move.to}, ${shard.move.phase}` : "") },
-      { id: "keys", label: "Keys", numeric: true, value: (shard) => shard.keys, text: (shard) => count(shard.keys), title: (shard) => exact(shard.keys) },
+      { id: "keys", label: "Keys", numeric: true, value: (shard) => shard.keys, text: (shard) => about(shard) + count(shard.keys), title: (shard) => about(shard) + exact(shard.keys) },
       { id: "bytes", label: "Bytes", numeric: true, value: (shard) => shard.bytes, text: (shard) => bytes(shard.bytes), title: (shard) => exact(shard.bytes, " bytes") },
       { id: "reads", label: "Reads", numeric: true, value: (shard) => shard.readsPerSecond, text: (shard) => rate(shard.readsPerSecond), title: (shard) => exact(shard.readsPerSecond, " per second") },
       { id: "writes", label: "Writes", numeric: true, value: (shard) => shard.writesPerSecond, text: (shard) => rate(shard.writesPerSecond), title: (shard) => exact(shard.writesPerSecond, " per second") },

@@ -1,7 +1,7 @@
 // Cluster Topology: the controller and the groups as cards; one line each until opened.
 
 import { attr, button, el, field, keyed, later, select, show, text } from "./dom.js";
-import { bytes, count, exact, plural, runs } from "./format.js";
+import { about, bytes, count, exact, plural, runs } from "./format.js";
 import { severityMarks } from "./problems.js";
 import { address, change } from "./route.js";
 import { GroupDetail } from "./group.js";
@@ -95,9 +95,9 @@ export class Topology {
     const leader = group.leaderId === null ? "no leader" : `leader ${group.leaderId}`;
     text(line, group.groupId === 0
       ? `${leader} · term ${term} · config ${group.configNum} · ${bytes(group.totalStorage)}`
-      : `${leader} · term ${term} · ${plural(group.shards.length, "shard")} · ${count(group.keys)} keys · ${bytes(group.totalStorage)}`
+      : `${leader} · term ${term} · ${plural(group.shards.length, "shard")} · ${about(group)}${count(group.keys)} keys · ${bytes(group.totalStorage)}`
         + (group.weight === undefined || group.weight === 1 ? "" : group.weight === 0 ? " · drained" : ` · weight ${group.weight}`));
-    attr(line, "title", group.groupId === 0 ? exact(group.totalStorage, " bytes") : `${exact(group.keys)} keys, ${exact(group.bytes, " bytes")} of data, ${exact(group.totalStorage, " bytes")} on disk; shards ${runs(group.shards).slice(0, 400)}`);
+    attr(line, "title", group.groupId === 0 ? exact(group.totalStorage, " bytes") : `${about(group)}${exact(group.keys)} keys, ${exact(group.bytes, " bytes")} of data, ${exact(group.totalStorage, " bytes")} on disk; shards ${runs(group.shards).slice(0, 400)}`);
     const open = this.open.includes(String(group.groupId));
     attr(opener, "aria-expanded", String(open));
     let detail = this.details.get(node);

@@ -41,11 +41,24 @@ extension Answer {
         }
     }
 
+    /// Describes a collection. Its `value` holds the first items as JSON text.
+    public struct CollectionSummary: Encodable, Sendable, Equatable {
+        let type: String
+        let elements: Int
+        /// There are more items than `value` shows.
+        let more: Bool
+
+        public init(type: String, elements: Int, more: Bool) {
+            (self.type, self.elements, self.more) = (type, elements, more)
+        }
+    }
+
     /// `GET /api/keys/get`.
     public struct KeyValue: Encodable, Sendable, Equatable {
         let key: Bytes
         let value: Bytes?
         public let bytes: Int
+        public var collection: CollectionSummary?
         public let shardId: ShardID
         public let groupId: GroupID
         /// 0 without a value.
@@ -71,7 +84,8 @@ extension Answer {
         public var truncated: Bool { bytes > Bytes.valueBytesMax }
 
         enum CodingKeys: String, CodingKey {
-            case key, keyBase64, found, value, valueBase64, bytes, truncated, shardId, groupId, version, remainingMs
+            case key, keyBase64, found, value, valueBase64, bytes, truncated, collection, shardId, groupId, version,
+                remainingMs
         }
 
         public func encode(to encoder: any Encoder) throws {
@@ -85,6 +99,7 @@ extension Answer {
             }
             try container.encode(bytes, forKey: .bytes)
             try container.encode(truncated, forKey: .truncated)
+            try container.encodeIfPresent(collection, forKey: .collection)
             try container.encode(shardId, forKey: .shardId)
             try container.encode(groupId, forKey: .groupId)
             try container.encode(version, forKey: .version)
@@ -101,6 +116,7 @@ extension Answer {
             let key: Bytes
             let value: Bytes
             public let bytes: Int
+            public var collection: CollectionSummary?
 
             public init(key: [UInt8], value: [UInt8]) {
                 self.key = Bytes(key)
@@ -110,7 +126,7 @@ extension Answer {
 
             public var truncated: Bool { bytes > Bytes.valueBytesMax }
 
-            enum CodingKeys: String, CodingKey { case key, keyBase64, value, valueBase64, bytes, truncated }
+            enum CodingKeys: String, CodingKey { case key, keyBase64, value, valueBase64, bytes, truncated, collection }
 
             public func encode(to encoder: any Encoder) throws {
                 var container = encoder.container(keyedBy: CodingKeys.self)
@@ -118,6 +134,7 @@ extension Answer {
                 try value.encode(to: &container, .value, .valueBase64)
                 try container.encode(bytes, forKey: .bytes)
                 try container.encode(truncated, forKey: .truncated)
+                try container.encodeIfPresent(collection, forKey: .collection)
             }
         }
 

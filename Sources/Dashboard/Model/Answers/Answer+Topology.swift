@@ -26,6 +26,8 @@ extension Answer {
         public var totalStorage: UInt64
         @OrNull public var leaderId: UInt64?
         public var keys: UInt64
+        /// Absent if the count is exact.
+        public var keysEstimated: Bool?
         public var bytes: UInt64
         public var leaving: Bool
         public var hasQuorum: Bool
@@ -113,6 +115,8 @@ extension Answer {
         public var groupId: GroupID
         public var state: String
         public var keys: UInt64
+        /// Absent if the count is exact.
+        public var keysEstimated: Bool?
         public var bytes: UInt64
         public var epoch: UInt64
         public var readsPerSecond: Double
@@ -134,6 +138,8 @@ extension Answer {
         public var healthyNodes: Int
         public var totalStorage: UInt64
         public var totalKeys: UInt64
+        /// Absent if the count is exact.
+        public var keysEstimated: Bool?
         public var totalShards: Int
         public var averageLoad: Double
         @OrNull public var updatedAt: String?

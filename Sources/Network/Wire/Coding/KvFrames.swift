@@ -313,6 +313,7 @@ extension KvResponse {
                         $0.field(1, pair.key)
                         $0.field(2, pair.value)
                         $0.field(3, pair.expiry)
+                        if let type = pair.type { $0.field(4, type) }
                     }
                 }
                 page.field(2, more)

@@ -487,7 +487,7 @@ public nonisolated struct Flotilla_V1_Transaction: Sendable {
   /// If one step doesn't come about, none does. A delete without a condition always comes about.
   public var allOrNothing: Bool = false
 
-  /// Between nodes only: forwarded commands in their log encoding, which replace the other fields.
+  /// For Flotilla's own nodes and tools: commands in their log encoding, which replace the other fields.
   public var encodedBatch: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1041,6 +1041,9 @@ public nonisolated struct Flotilla_V1_Pair: Sendable {
 
   /// The expiry in Unix milliseconds; 2^64 - 1 for a key without a TTL, and 0 without `Scan.with_expiry`.
   public var endMs: UInt64 = 0
+
+  /// In a scan with values: "hash", "list", "set", "zset" or "stream" for a collection, whose value is empty.
+  public var type: String = String()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2935,7 +2938,7 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Pair"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{3}end_ms\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}value\0\u{3}end_ms\0\u{1}type\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2946,6 +2949,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.value) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.endMs) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.type) }()
       default: break
       }
     }
@@ -2961,6 +2965,9 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.endMs != 0 {
       try visitor.visitSingularUInt64Field(value: self.endMs, fieldNumber: 3)
     }
+    if !self.type.isEmpty {
+      try visitor.visitSingularStringField(value: self.type, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2968,6 +2975,7 @@ nonisolated extension Flotilla_V1_Pair: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.key != rhs.key {return false}
     if lhs.value != rhs.value {return false}
     if lhs.endMs != rhs.endMs {return false}
+    if lhs.type != rhs.type {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -890,6 +890,9 @@ public nonisolated struct Flotilla_V1_ShardStatus: Sendable {
 
   public var writes: UInt64 = 0
 
+  /// Otherwise `keys` is an estimate.
+  public var keysExact: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -2178,7 +2181,7 @@ nonisolated extension Flotilla_V1_PeerRoundTrip: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ShardStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}group\0\u{1}state\0\u{1}epoch\0\u{1}keys\0\u{1}bytes\0\u{3}user_hash\0\u{3}session_hash\0\u{3}applied_index\0\u{1}reads\0\u{1}writes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}group\0\u{1}state\0\u{1}epoch\0\u{1}keys\0\u{1}bytes\0\u{3}user_hash\0\u{3}session_hash\0\u{3}applied_index\0\u{1}reads\0\u{1}writes\0\u{3}keys_exact\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2197,6 +2200,7 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
       case 9: try { try decoder.decodeSingularUInt64Field(value: &self.appliedIndex) }()
       case 10: try { try decoder.decodeSingularUInt64Field(value: &self.reads) }()
       case 11: try { try decoder.decodeSingularUInt64Field(value: &self.writes) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.keysExact) }()
       default: break
       }
     }
@@ -2236,6 +2240,9 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
     if self.writes != 0 {
       try visitor.visitSingularUInt64Field(value: self.writes, fieldNumber: 11)
     }
+    if self.keysExact != false {
+      try visitor.visitSingularBoolField(value: self.keysExact, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2251,6 +2258,7 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
     if lhs.appliedIndex != rhs.appliedIndex {return false}
     if lhs.reads != rhs.reads {return false}
     if lhs.writes != rhs.writes {return false}
+    if lhs.keysExact != rhs.keysExact {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

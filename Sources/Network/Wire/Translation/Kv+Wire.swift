@@ -123,6 +123,7 @@ extension KvResponse {
                     pairs: page.pairs.map { row in
                         var pair: KvPair = KvPair(key: row.key.array, value: row.value.array)
                         pair.expiry = row.endMs
+                        pair.type = row.type.isEmpty ? nil : row.type
                         return pair
                     }, more: page.more)
             case .sessions(let page):
@@ -156,6 +157,7 @@ extension KvResponse {
                 row.key = Data(pair.key)
                 row.value = Data(pair.value)
                 row.endMs = pair.expiry
+                row.type = pair.type ?? ""
                 return row
             }
         case .sessions(let sessions, let more, let logTime):

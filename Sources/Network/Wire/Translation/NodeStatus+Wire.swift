@@ -178,6 +178,7 @@ extension ShardStatus {
         self.init(
             shard: ShardID(wire.shard), state: state, epoch: wire.epoch, keys: wire.keys, bytes: wire.bytes,
             reads: wire.reads, writes: wire.writes)
+        keysEstimated = !wire.keysExact
         if !wire.userHash.isEmpty || wire.appliedIndex > 0 {
             exact = Exact(
                 appliedIndex: wire.appliedIndex, userHash: wire.userHash, sessionHash: wire.sessionHash)
@@ -195,6 +196,7 @@ extension ShardStatus {
             case .gcing: .gcing
             }
         (wire.keys, wire.bytes, wire.reads, wire.writes) = (keys, bytes, reads, writes)
+        wire.keysExact = !keysEstimated
         if let exact {
             wire.appliedIndex = exact.appliedIndex
             (wire.userHash, wire.sessionHash) = (exact.userHash, exact.sessionHash)

@@ -22,7 +22,9 @@ struct BlockingCall: Sendable {
 
     /// Returns `nil` unless the transaction is one blocking command.
     init?(_ transaction: Transaction, _ reading: Conversation.Reading, _ desk: RedisDesk, _ caller: Caller) {
-        guard let (command, blocking) = transaction.blockingCommand else { return nil }
+        guard transaction.commands.count == 1, let command = transaction.commands[0] as? TypedCommand,
+            let blocking = command.blocking
+        else { return nil }
         (self.command, self.reading, self.desk, self.caller) = (command, reading, desk, caller)
         client = BlockedClient(
             id: .random(in: .min ... .max), keys: blocking.keys,

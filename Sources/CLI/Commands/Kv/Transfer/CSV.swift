@@ -15,7 +15,7 @@ package enum CSV {
     }
 
     /// The byte order mark makes spreadsheets read UTF-8.
-    package static let header: String = "\u{feff}key,value,endMs,encoding\n"
+    package static let header: String = "\u{feff}key,value,endMs,type,encoding\n"
     /// In the `encoding` column, it marks a row whose cells `appendCell` wrote.
     static let escaped: [UInt8] = Array("escaped".utf8)
     private static let quote: UInt8 = 0x22
@@ -59,8 +59,10 @@ package enum CSV {
         return cells
     }
 
-    package static func appendRow(key: [UInt8], value: [UInt8], expiry: UInt64?, to output: inout [UInt8]) {
-        for cell in [key, value, expiry.map { Array(String($0).utf8) } ?? []] {
+    package static func appendRow(
+        key: [UInt8], value: [UInt8], expiry: UInt64?, type: String = "", to output: inout [UInt8]
+    ) {
+        for cell in [key, value, expiry.map { Array(String($0).utf8) } ?? [], Array(type.utf8)] {
             appendCell(cell, to: &output)
             output.append(UInt8(ascii: ","))
         }

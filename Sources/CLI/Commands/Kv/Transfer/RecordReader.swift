@@ -1,6 +1,8 @@
 internal import Bytes
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import FoundationEssentials
+internal import Keyspace
 
 /// Reads the records of a JSON Lines or CSV file. The content decides the format.
 package struct RecordReader {
@@ -26,6 +28,8 @@ package struct RecordReader {
     package private(set) var titleLines: [Int] = []
     /// Every cell so far could have come from `snapshot dump --hex`.
     private var looksLikeHex: Bool?
+    /// The first record of the current collection, and its consumer groups so far.
+    private var head: (record: TransferRecord, groups: [CollectionPage.Item])?
 
     /// - Parameter isHex: whether CSV keys and values are hexadecimal, if the user has said so.
     package init(_ lines: TextLines, isHex: Bool? = nil) {
@@ -34,6 +38,22 @@ package struct RecordReader {
     }
 
     package mutating func next() throws(ImportError) -> TransferRecord? {
+        guard var record = try readRecord() else { return nil }
+        guard let part = record.collection else {
+            head = nil
+            return record
+        }
+        if !part.isContinuation { head = (record, []) }
+        guard let head, head.record.key == record.key, head.record.collection?.type == part.type else {
+            throw ImportError("a \(part.type.name)+ record must directly follow a record of the same key and type")
+        }
+        try part.validate(for: record.key, earlierGroups: head.groups)
+        self.head?.groups += part.groups
+        record.expiry = head.record.expiry
+        return record
+    }
+
+    private mutating func readRecord() throws(ImportError) -> TransferRecord? {
         while true {
             line = lines.number + 1
             guard let text = try lines.next() else { break }
@@ -62,8 +82,10 @@ package struct RecordReader {
     private mutating func record(inJSON text: [UInt8]) throws(ImportError) -> TransferRecord {
         let decoder: JSONDecoder = json ?? JSONDecoder()
         json = decoder
-        do { return try TransferRecord(decoder.decode(TransferRecord.JSONFields.self, from: Data(text)).fields) } catch
-        {
+        do {
+            let line: TransferRecord.JSONFields = try decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
+            return try TransferRecord(line.fields, items: line.items)
+        } catch {
             throw error as? ImportError ?? ImportError("invalid JSON; write one complete object per line")
         }
     }

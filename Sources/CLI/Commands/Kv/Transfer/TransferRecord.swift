@@ -5,7 +5,8 @@ package import Keyspace
 package struct TransferRecord: Sendable, Equatable {
     /// A JSON member or a CSV column.
     enum Field: String, CaseIterable {
-        case key, keyBase64, value, valueBase64, endMs, ttl, remainingMilliseconds, encoding, shard, version
+        case key, keyBase64, value, valueBase64, endMs, ttl, remainingMilliseconds, encoding, shard, version, type,
+            items
 
         private static let byName: [String: Field] = Dictionary(
             uniqueKeysWithValues: allCases.map { ($0.rawValue.lowercased(), $0) })
@@ -23,11 +24,18 @@ package struct TransferRecord: Sendable, Equatable {
 
     package let key: [UInt8]
     package let value: [UInt8]
-    package let expiry: KeyLifetime
+    package internal(set) var expiry: KeyLifetime
+    /// `nil` for a string. Otherwise `value` is empty.
+    let collection: CollectionPart?
 
-    init(_ fields: [Field: [UInt8]]) throws(ImportError) {
+    init(_ fields: [Field: [UInt8]], items: [[CollectionPart.Element]]? = nil) throws(ImportError) {
         key = try Self.bytes(.key, or: .keyBase64, in: fields)
-        value = try Self.bytes(.value, or: .valueBase64, in: fields)
+        guard fields[.items] == nil, items == nil || fields[.value] ?? fields[.valueBase64] == nil else {
+            throw ImportError("items replaces value in JSON; in CSV, put the items into the value column")
+        }
+        let text: [UInt8] = items == nil ? try Self.bytes(.value, or: .valueBase64, in: fields) : []
+        collection = try CollectionPart(label: fields[.type] ?? [], items: items, value: text)
+        value = collection == nil ? text : []
         expiry = try Self.expiry(in: fields)
         do throws(KeyspaceError) {
             try Limits.check(key: key)
@@ -71,6 +79,7 @@ extension TransferRecord {
     /// The members of one line of JSON.
     struct JSONFields: Decodable {
         var fields: [Field: [UInt8]] = [:]
+        var items: [[CollectionPart.Element]]?
 
         init(from decoder: any Decoder) throws {
             let object: KeyedDecodingContainer<JSONObject.Key> = try decoder.container(keyedBy: JSONObject.Key.self)
@@ -79,8 +88,12 @@ extension TransferRecord {
                 let text: String?
                 switch field {
                 case .shard, .version: continue
+                case .items:
+                    items = try? object.decode([[CollectionPart.Element]].self, forKey: name)
+                    guard items != nil else { throw CollectionPart.malformed }
+                    continue
                 case .encoding: throw ImportError("encoding is a CSV column; use keyBase64 and valueBase64 in JSON")
-                case .key, .keyBase64, .value, .valueBase64: text = try? object.decode(String.self, forKey: name)
+                case .key, .keyBase64, .value, .valueBase64, .type: text = try? object.decode(String.self, forKey: name)
                 case .endMs, .ttl, .remainingMilliseconds:
                     text =
                         (try? object.decode(Int64.self, forKey: name)).map { String($0) }

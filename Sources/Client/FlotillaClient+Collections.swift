@@ -1,0 +1,34 @@
+internal import Bytes
+internal import FlotillaClientCore
+package import FlotillaDataModel
+package import Keyspace
+
+/// Access to Redis collections for Flotilla's own tools. It needs cluster version 3.
+extension FlotillaClient {
+    package func execute(_ transaction: Transaction) async throws(ClientError) -> KvOutcome {
+        var encoded: KvTransaction = KvTransaction([])
+        encoded.encodedBatch = ByteWriter.bytes(CommandBatch(transaction).encode)
+        let call: KvCall = KvCall(
+            .key(transaction.key), isWrite: !transaction.isRead, end: ClientClock.now + options.deadline)
+        guard case .transacted(let outcome) = try await carryOut(call, { .transact(encoded, $0) }) else {
+            throw Self.confused
+        }
+        return outcome
+    }
+
+    /// Like `transact`, but reading a collection returns its `KeyAnswer.header` instead of failing.
+    package func transactOnAnyType(_ transaction: KvTransaction) async throws(ClientError) -> KvOutcome {
+        do throws(ClientError) { return try await transact(transaction) } catch {
+            guard error.code == .invalidArgument, error.message.hasPrefix("WRONGTYPE") else { throw error }
+            return try await execute(Transaction(transaction))
+        }
+    }
+
+    /// Returns `nil` if the key is absent or holds a string.
+    package func collectionPage(of key: [UInt8], from cursor: [UInt8] = [], limit: Int = CollectionPage.transferItems)
+        async throws(ClientError) -> CollectionPage?
+    {
+        try await execute(Transaction([CollectionPage.command(reading: key, from: cursor, limit: limit)])).answers.first
+            .flatMap { CollectionPage($0) }
+    }
+}

@@ -1,0 +1,123 @@
+"""Redis collections in migration, backup, export, the inspector and the dashboard, and key counts."""
+
+import json
+import subprocess
+
+from checks import check
+from dashboard_checks import Dashboard
+from harness import Cluster, require
+from redis_checks import Line, redis_server
+from redis_mode_checks import equal
+from restore_checks import restore, stop
+
+EXPIRY = 4_000_000_000_000
+ODD = [b"\xff\x00", '=a,"b";\\x41\né'.encode(), b"", b"m" * 900]
+WRITES = [
+    ["SET", "string", "v"],
+    ["HSET", "hash", *ODD],
+    ["RPUSH", "list", *ODD, *range(4200)],
+    ["SADD", "set", *ODD],
+    ["ZADD", "zset", "-inf", ODD[0], 0.5, ODD[3], 2, ODD[2]],
+    *(["XADD", "stream", number, *ODD] for number in (1, 2, 3)),
+    ["XGROUP", "CREATE", "stream", "g", 0],
+    ["XREADGROUP", "GROUP", "g", "c", "COUNT", 1, "STREAMS", "stream", ">"],
+    ["XDEL", "stream", 3],
+    ["SADD", "deleted", *range(100)],
+    ["DEL", "deleted"],
+]
+TYPES = ["hash", "list", "set", "stream", "string", "zset"]
+READS = "GET string, LRANGE list 0 -1, ZRANGE zset 0 -1 WITHSCORES, XRANGE stream - +, XPENDING stream g, DBSIZE"
+
+
+def contents(line):
+    ordered = [line.ask(*text.split()) for text in READS.split(", ")]
+    return ordered, set(line.ask("HGETALL", "hash")), set(line.ask("SMEMBERS", "set"))
+
+
+def small_cluster(engine):
+    return Cluster(engine, replicas=1, controllers=1, shards=2, resp=["--resp-proxy", "--resp-flush"])
+
+
+@check()
+def collections_survive_migration_backup_and_export(engine):
+    with small_cluster(engine).up() as old, small_cluster(engine) as new:
+        line = Line(old.nodes[1].resp_port, timeout=60)
+        for words in WRITES + [["PEXPIREAT", key, EXPIRY] for key in TYPES]:
+            require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")
+        expected = contents(line)
+
+        def verify(line, expiry=EXPIRY):
+            equal(contents(line), expected)
+            equal({line.ask("PEXPIRETIME", key) for key in TYPES}, {b":%d" % expiry})
+
+        for shard, gid in enumerate(old.query()["shards"]):
+            old.move(shard, 201 - gid)
+        old.wait_settled()
+        old.run("group", "check")
+        verify(line)
+        require("WRONGTYPE" in old.cli("kv", "get", "hash")[2], "a native get must name the type error")
+        require(float(old.run("kv", "ttl", "hash")) > 1e9, "kv ttl must work on a collection")
+        equal([pair.get("type", "string") for pair in old.json("kv", "scan")], TYPES)
+        with Dashboard(old.endpoints) as dashboard:
+            dashboard.wait("six keys", lambda state: state["metrics"]["totalKeys"] == 6, 20)
+            equal(len(dashboard.get("/api/keys/scan")["pairs"]), 6)
+            shown = dashboard.get("/api/keys/get?key=list")["collection"]
+            equal(shown, {"type": "list", "elements": 4204, "more": True})
+
+        first, second = f"{old.path}/first", f"{old.path}/second"
+        old.run("backup", "create", "--controllers", old.endpoints, "--out", first)
+        equal(old.json("snapshot", "verify", first)["verdict"], "good")
+        equal(old.run("snapshot", "get", first, "zset").splitlines()[0], b"(zset)\t\\xff\\x00\t-inf")
+        for file in [old.run("kv", "export", "--format", form) for form in ("json", "csv")]:
+            line.ask("FLUSHALL")
+            line.ask("RPUSH", "list", "replaced")
+            old.run("kv", "import", "-", stdin=file)
+            verify(line)
+        old.run("kv", "import", "-", stdin=old.run("snapshot", "dump", first, "--format", "csv"))
+        verify(line, expiry=-1)
+
+        into = ["snapshot", "restore", "--from", first, "--into", old.endpoints, "--in-place"]
+        old.run(*into)
+        verify(line)
+        line.ask("LSET", "list", -1, "edit")
+        old.run(*into, "--existing", "keep")
+        old.run("backup", "create", "--controllers", old.endpoints, "--out", second)
+        differences = json.loads(old.cli("snapshot", "diff", first, second, "-w", "json")[1])["differences"]
+        equal([difference["key"] for difference in differences], ["list"])
+
+        stop(old.nodes)
+        for node in old.nodes[1:]:
+            require(not old.json("snapshot", "verify", node.directory)["damage"], "a healthy node must verify")
+        dump = b"".join(old.run("snapshot", "dump", node.directory, "--format", "resp") for node in old.nodes[1:])
+        with redis_server(old.path) as port, Line(port) as redis:
+            subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=dump, check=True, capture_output=True)
+            redis.ask("LSET", "list", -1, 4199)
+            verify(redis)
+
+        equal(restore(first, new.path, new, engine)[0], 0)
+        new.start()
+        new.ready()
+        verify(Line(new.nodes[1].resp_port, timeout=60))
+
+
+@check()
+def status_counts_keys_and_marks_estimates(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1, resp=True).up() as cluster:
+        line = Line(cluster.nodes[1].resp_port, timeout=60)
+
+        def counted(exact=False):
+            line.ask("GET", "n")  # waits until the writes are stored
+            shard = cluster.status(100, exact)[0]["shards"][0]
+            return shard["keys"], shard["keysEstimated"]
+
+        for _ in range(50):
+            line.ask("INCR", "n")
+        line.ask("SADD", "set", *range(100))
+        line.ask("EXPIRE", "n", 1000)
+        equal(counted(), (2, False))
+        for value in "ab":
+            line.ask("MSET", *(word for number in range(5000) for word in (f"{{t}}{number}", value)))
+        keys, is_estimate = counted()
+        require(is_estimate and 3500 < keys < 6500, f"5,002 keys are reported as {keys}")
+        equal(counted(exact=True), (5002, False))
+        require(b"~%d" % keys in cluster.run("group", "status", "--gid", "100"), "the table must mark the estimate")
