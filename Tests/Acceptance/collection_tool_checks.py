@@ -1,6 +1,7 @@
 """Redis collections in migration, backup, export, the inspector and the dashboard, and key counts."""
 
 import json
+import sqlite3
 import subprocess
 
 from checks import check
@@ -32,6 +33,14 @@ READS = "GET string, LRANGE list 0 -1, ZRANGE zset 0 -1 WITHSCORES, XRANGE strea
 def contents(line):
     ordered = [line.ask(*text.split()) for text in READS.split(", ")]
     return ordered, set(line.ask("HGETALL", "hash")), set(line.ask("SMEMBERS", "set"))
+
+
+def check_lost_element(cluster, directory):
+    database = sqlite3.connect(f"{directory}/engine/engine.db", isolation_level=None)
+    for (table,) in database.execute("SELECT name FROM sqlite_master WHERE name GLOB 'f[0-9]*'").fetchall():
+        database.execute(f"DELETE FROM {table} WHERE k > x'08' AND k < x'09' AND substr(k, 10, 1) IN (x'6d', x'65')")
+    database.close()
+    require(b"element rows" in cluster.cli("snapshot", "verify", directory)[1], "verify must find lost elements")
 
 
 def small_cluster(engine):
@@ -93,6 +102,9 @@ def collections_survive_migration_backup_and_export(engine):
             subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=dump, check=True, capture_output=True)
             redis.ask("LSET", "list", -1, 4199)
             verify(redis)
+
+        if engine == "sqlite":
+            check_lost_element(old, old.nodes[1].directory)
 
         equal(restore(first, new.path, new, engine)[0], 0)
         new.start()
