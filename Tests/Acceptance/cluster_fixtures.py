@@ -23,6 +23,13 @@ SAMPLED_KEYS = [*EXPIRING_KEYS, "key1", "key2", "{a}count"]
 LONG_TTL = "277000h"
 FILLER = "filler"
 JOURNAL_FAMILY = f"f{2**64 - 1}".encode()
+COLLECTIONS = {
+    "hash": [["field", "value"]],
+    "list": [["b"], ["a"]],
+    "set": [["member"]],
+    "zset": [["short", "-1.5"], ["long" * 200, "2"]],
+    "stream": [["entry", "1-1", "a", "b"], ["group", "g", "1-1", "1"], ["pending", "g", "c", "1-1", "5", "1"]],
+}
 _reserved: set[int] = set()
 
 
@@ -42,7 +49,9 @@ def fixture_cluster(engine: str) -> Cluster:
 def read_keys(cluster: Cluster) -> dict[str, Any]:
     """All values, and for a sample of keys their versions and whether they expire."""
     values = cluster.contents()
+    exported = cluster.run("kv", "export", "--prefix", "typed:").splitlines() if "typed:hash" in values else []
     return {
+        **({"collections": sorted(line.decode() for line in exported)} if exported else {}),
         "values": {key: value for key, value in values.items() if value != FILLER},
         "fillers": sum(value == FILLER for value in values.values()),
         "versions": {key: cluster.json("kv", "get", key).get("version") for key in SAMPLED_KEYS},
@@ -60,6 +69,10 @@ def populate(cluster: Cluster) -> None:
     cluster.run("kv", "txn", stdin=b"add {a}count 7\nput {a}state open\n")
     for generation in range(2):
         cluster.put_many([(f"key{number}", f"value {number}.{generation}") for number in range(100 - generation)])
+    if b"import" in cluster.run("kv", "--help"):
+        lines = (json.dumps({"key": f"typed:{name}", "type": name, "items": v}) for name, v in COLLECTIONS.items())
+        Path(cluster.path, "typed.jsonl").write_text("\n".join(lines))
+        cluster.run("kv", "import", f"{cluster.path}/typed.jsonl")
     cluster.run("kv", "delete", "key0")
     cluster.run("kv", "append", "key1", " appended")
 

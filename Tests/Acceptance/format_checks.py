@@ -66,8 +66,8 @@ def every_archive_format_restores_values_ttls_and_versions(engine: str) -> None:
             snapshot = shutil.copytree(fixture / "snapshot", f"{cluster.path}/snapshot")
             cluster.run("snapshot", "restore", "--from", snapshot, "--into", cluster.endpoints, "--in-place")
             found = read_keys(cluster)
-            for part in ("values", "expiring"):
-                require(found[part] == expected[part], f"{fixture}: {part} differ after restore --into")
+            for part in ("values", "expiring", "collections"):
+                require(found.get(part) == expected.get(part), f"{fixture}: {part} differ after restore --into")
 
 
 @check(["lmdb"])
