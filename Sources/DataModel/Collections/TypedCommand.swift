@@ -2,7 +2,7 @@ public import Bytes
 public import Keyspace
 
 /// A command of the `CommandSpec` table with its arguments, in Redis syntax.
-public final class TypedCommand: KeyCommand, DecodableCommand {
+public final class TypedCommand: KeyCommand {
     static let tags: [UInt8] = [33]
     private static let argumentOverhead: Int = 8
 
@@ -40,13 +40,6 @@ public final class TypedCommand: KeyCommand, DecodableCommand {
             let isDestination: Bool = index == 0 && keys.count > 1
             return KeyAccess(key: key, reads: !isDestination, writes: isDestination)
         }
-    }
-
-    convenience init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        guard let spec = CommandSpec.named(try reader.string()) else { throw CodingError("command name") }
-        self.init(
-            spec, try reader.blobs(), keyPrefixLength: Int(try reader.byte()), seed: try reader.varint(),
-            time: try reader.varint())
     }
 
     public func encode(to writer: inout ByteWriter) {

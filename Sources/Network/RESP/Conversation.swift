@@ -110,6 +110,8 @@ public struct Conversation: Sendable {
     public let id: Int64
     package var login: RedisLogin
     package var scripts: (any ScriptStore)?
+    /// Seeds commands such as `SPOP`. The connection starts it at a random number.
+    package var seed: UInt64 = 0
     package var subscriptions: Subscriptions = Subscriptions()
     /// Set by a command that belongs in the audit log. The connection clears it.
     package var auditEvent: AuditEvent?
@@ -226,7 +228,8 @@ public struct Conversation: Sendable {
         }
         let request: Command.Request
         do throws(CommandError) {
-            request = try known.command.parse(words, in: database, scripts: scripts)
+            seed &+= 1
+            request = try known.command.parse(words, in: database, scripts: scripts, seed: seed)
         } catch {
             // As Redis does: what is wrong with a queued command is said when it would be carried out.
             return transaction == nil ? .say(.error(error.text)) : queue(.error(error.text))

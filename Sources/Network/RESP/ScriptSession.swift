@@ -16,9 +16,11 @@ package final class ScriptSession {
     private let reportedTime: UInt64
     private var messages: [Reply] = []
     private var messageBytes: Int = 0
+    private var seed: UInt64
 
     /// - Parameter reportedTime: the time from which the remaining TTL of a stored key counts.
-    package init(_ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64) {
+    package init(_ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64, seed: UInt64) {
+        self.seed = seed
         (self.call, self.recorder, self.rights, self.reportedTime) = (call, recorder, rights, reportedTime)
         database = RedisDatabase.standalone.first { $0.prefix == call.keyPrefix } ?? .keyspace
         slot = call.hasSlot ? Slot.of(call.key) : nil
@@ -35,8 +37,11 @@ package final class ScriptSession {
             return .error("ERR Wrong number of args calling Redis command from script")
         }
         guard command.group != "scripting", command.permission == .authenticated else { return Self.notAllowed }
+        seed &+= 1
         let request: Command.Request
-        do throws(CommandError) { request = try command.parse(words, in: database) } catch { return .error(error.text) }
+        do throws(CommandError) { request = try command.parse(words, in: database, seed: seed) } catch {
+            return .error(error.text)
+        }
         switch request {
         case .say(let reply): return reply
         case .take(let steps, let isAllOrNothing, let reading):

@@ -4,7 +4,9 @@ internal import Keyspace
 /// Offers the data model's table of collection commands.
 extension Command {
     static let collections: [Command] = {
-        let commands: [Command] = CommandSpec.groups.flatMap { group in group.commands.map { Command($0, group: group.name) } }
+        let commands: [Command] = CommandSpec.groups.flatMap { group in
+            group.commands.map { Command($0, group: group.name) }
+        }
         let parents: [String: String] = ["xgroup": "Manages consumer groups.", "xinfo": "Inspects a stream."]
         return commands.filter { !$0.name.contains("|") }
             + parents.map { name, summary in
@@ -29,7 +31,7 @@ extension Command {
         self.init(spec.name, spec.arity, keys, flags, group: group, spec.summary) { words in
             let database: RedisDatabase = words.database
             let command: TypedCommand = TypedCommand(
-                spec, words.rest(), keyPrefixLength: database.prefix.count, seed: spec.isRandom ? .random(in: .min ... .max) : 0)
+                spec, words.rest(), keyPrefixLength: database.prefix.count, seed: spec.isRandom ? words.seed : 0)
             if let error = command.syntaxError { return .say(RESPValue(error, in: database)) }
             return .take([command]) { answers, _ in RESPValue(answers.first?.reply ?? .null, in: database) }
         }

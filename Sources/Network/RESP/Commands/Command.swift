@@ -76,7 +76,8 @@ public struct Command: Sendable {
     }
 
     /// Parses a client's words, which must satisfy the arity. `make` sees stored keys.
-    func parse(_ words: [[UInt8]], in database: RedisDatabase, scripts: (any ScriptStore)? = nil) throws(CommandError)
+    func parse(_ words: [[UInt8]], in database: RedisDatabase, scripts: (any ScriptStore)? = nil, seed: UInt64 = 0)
+        throws(CommandError)
         -> Request
     {
         var stored: [[UInt8]] = words
@@ -84,7 +85,7 @@ public struct Command: Sendable {
             for position in keys.positions(in: words) { stored[position] = database.storedKey(words[position]) }
         }
         var arguments: Arguments = Arguments(stored, from: name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1, in: database)
-        arguments.scripts = scripts
+        (arguments.scripts, arguments.seed) = (scripts, seed)
         return try make(&arguments)
     }
 
@@ -145,6 +146,8 @@ struct Arguments {
     let all: [[UInt8]]
     let database: RedisDatabase
     var scripts: (any ScriptStore)?
+    /// For commands that draw random elements.
+    var seed: UInt64 = 0
     private var place: Int
 
     /// - Parameter place: of the first word that isn't a name.

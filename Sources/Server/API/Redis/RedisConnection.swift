@@ -121,6 +121,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         conversation.scripts = desk.group.scripts.cache
+        conversation.seed = .random(in: .min ... .max)
         let channel = context.channel
         let remote = channel.remoteAddress
         let local = channel.localAddress

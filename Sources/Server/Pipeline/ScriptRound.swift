@@ -89,7 +89,8 @@ final class ScriptRound {
         let rights: Rights = try pipeline.access.authorizer.keyRights(of: principal)
         return try ScriptRecorder.resolve(transaction, on: rows) { call, recorder in
             let session: ScriptSession = ScriptSession(
-                call, recorder, rights: rights, reportedTime: time?.reportedTime(shardTime: rows.now) ?? rows.now)
+                call, recorder, rights: rights, reportedTime: time?.reportedTime(shardTime: rows.now) ?? rows.now,
+                seed: HostClock.nanoseconds())
             return session.finish(try interpreter.run(call, host: session.execute))
         }
     }
