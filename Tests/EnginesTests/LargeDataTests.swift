@@ -75,7 +75,12 @@ import Testing
     @Test func lmdbMapsItsFileWithoutReadAhead() throws {
         try withTemporaryDirectory { directory in
             let engine = try open(.lmdb, directory)
-            let lines = try String(contentsOfFile: "/proc/self/smaps", encoding: .utf8).split(separator: "\n")
+            // Foundation stops at the first short read.
+            let file = try #require(fopen("/proc/self/smaps", "r"))
+            defer { fclose(file) }
+            var buffer = [UInt8](repeating: 0, count: 16 << 20)
+            let count = fread(&buffer, 1, buffer.count, file)
+            let lines = String(decoding: buffer[..<count], as: UTF8.self).split(separator: "\n")
             let flags = lines.drop { !$0.hasSuffix("\(URL(filePath: directory).lastPathComponent)/data.mdb") }.first {
                 $0.hasPrefix("VmFlags")
             }

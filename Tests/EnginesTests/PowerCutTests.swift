@@ -17,7 +17,8 @@ import Testing
         // Written through maps, and made anew after a crash: SQLite's index of its log and LMDB's table of readers.
         // RocksDB writes its LOG for people through stdio.
         let unrecorded = report.unrecorded.filter {
-            !["engine/engine.db-shm", "engine/lock.mdb"].contains($0) && !$0.hasPrefix("engine/LOG")
+            !["engine/engine.db-shm", "engine/lock.mdb", "engine/compacting/lock.mdb"].contains($0)
+                && !$0.hasPrefix("engine/LOG")
         }
         #expect(unrecorded.isEmpty, "changed behind the recorder's back: \(unrecorded)")
     }
