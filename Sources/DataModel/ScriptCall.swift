@@ -19,7 +19,7 @@ public final class ScriptCall: KeyCommand, DecodableCommand {
 
     /// Without a slot, the script runs on the node that received it and cannot access keys.
     public var hasSlot: Bool { !keys.isEmpty || !keyPrefix.isEmpty }
-    public var traits: CommandTraits { [.script, .typed, .logged, .returnsValues] }
+    public var traits: CommandTraits { [.script, .typed, .logged, .returnsValues, .consumes] }
     public var argumentBytes: Int { [keys, arguments].joined().reduce(source.count) { $0 + $1.count + 8 } }
     public var validationError: String? {
         source.count > Self.sourceBytesMax

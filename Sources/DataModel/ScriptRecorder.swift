@@ -8,6 +8,8 @@ public final class ScriptRecorder {
     private static let expirySlack: UInt64 = 1_000
 
     private let source: BufferedRows
+    /// The expiry times that earlier transactions of the round have set.
+    private let roundExpiries: Set<UInt64>
     private var rows: RowView
     private var steps: [ScriptEffects.Step] = []
     private var (commandCount, loggedBytes, resultBytes): (Int, Int, Int) = (0, 0, 0)
@@ -15,8 +17,8 @@ public final class ScriptRecorder {
     /// The time at which the script runs, in Unix milliseconds.
     public var now: UInt64 { source.now }
 
-    private init(_ source: BufferedRows) {
-        self.source = source
+    private init(_ source: BufferedRows, roundExpiries: Set<UInt64> = []) {
+        (self.source, self.roundExpiries) = (source, roundExpiries)
         rows = RowView(source, version: 0, isBuffered: true, isLogged: true)
     }
 
@@ -26,7 +28,8 @@ public final class ScriptRecorder {
     public static func resolve(
         _ transaction: Transaction, on rows: BufferedRows, run: (ScriptCall, ScriptRecorder) throws -> Reply
     ) throws -> Transaction {
-        var commands: [any KeyCommand] = transaction.commands
+        var commands: [any KeyCommand] = pinning(transaction.commands, to: rows.now)
+        let roundExpiries: Set<UInt64> = rows.newExpiries
         var start: Int = 0
         for index in commands.indices where commands[index].traits.contains(.script) {
             guard let call = commands[index] as? ScriptCall else { continue }
@@ -35,7 +38,7 @@ public final class ScriptRecorder {
                     on: rows, version: 0, isLogged: true)
                 rows.store(execution.keys, execution.rows)
             }
-            let recorder: ScriptRecorder = ScriptRecorder(rows)
+            let recorder: ScriptRecorder = ScriptRecorder(rows, roundExpiries: roundExpiries)
             do {
                 commands[index] = try recorder.finish(call.key, try run(call, recorder))
             } catch let refusal as CommandRefusal {
@@ -48,12 +51,17 @@ public final class ScriptRecorder {
         return transaction.replacingCommands(commands)
     }
 
+    /// Makes commands such as `XADD` give the same result in apply.
+    private static func pinning(_ commands: [any KeyCommand], to time: UInt64) -> [any KeyCommand] {
+        commands.map { command in
+            guard command.traits.contains(.typed), let typed = command as? TypedCommand else { return command }
+            return typed.with(arguments: typed.arguments, time: time)
+        }
+    }
+
     /// - Parameter revealsExpiry: the script sees the expiry time in the first result.
     public func execute(_ issued: [any KeyCommand], revealsExpiry: Bool) throws -> [KeyAnswer] {
-        let commands: [any KeyCommand] = issued.map { command in
-            guard command.traits.contains(.typed), let typed = command as? TypedCommand else { return command }
-            return typed.with(arguments: typed.arguments, time: now)
-        }
+        let commands: [any KeyCommand] = Self.pinning(issued, to: now)
         var results: [KeyAnswer] = []
         _ = try Transaction(commands).run(on: &rows, into: &results, limitsResults: true)
         let expiry: ClosedRange<UInt64>? =
@@ -79,7 +87,8 @@ public final class ScriptRecorder {
         guard try storedExpiry(of: key) == seen else {
             return 1...UInt64.max
         }
-        return source.newExpiries.contains(seen) ? seen...seen.addingClamped(Self.expirySlack) : seen...seen
+        if roundExpiries.contains(seen) { return seen...seen.addingClamped(Self.expirySlack) }
+        return source.newExpiries.contains(seen) ? 1...UInt64.max : seen...seen
     }
 
     private func finish(_ key: [UInt8], _ reply: Reply) throws -> ScriptEffects {

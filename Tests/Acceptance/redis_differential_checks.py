@@ -111,6 +111,8 @@ def without_times(reply):
     """Removes the fields of XINFO that depend on clocks or on Redis's memory layout."""
     if not isinstance(reply, tuple):
         return b":time" if re.fullmatch(rb":\d{13}", reply) else reply
+    if reply[0] == "%":
+        reply = ("%", *(item for pair in sorted(zip(reply[1::2], reply[2::2], strict=True)) for item in pair))
     hidden = (b"$radix-tree-keys", b"$radix-tree-nodes", b"$idle")
     return (
         reply[0],

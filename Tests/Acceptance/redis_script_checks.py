@@ -89,6 +89,10 @@ def redis_scripts_match_redis_and_stay_in_the_sandbox(engine):
             "unpack({}, -2^31, 2^31 - 1)",
         ):
             equal(ours.ask("EVAL", script, 0)[:4], b"-ERR")
+        slow = "for i = 1, 3e6 do end return #redis.call('xrange', 's', '-', '+')"
+        for words in (("MULTI",), ("XADD", "s", "*", "a", 1), ("EVAL", slow, 0)):
+            ours.ask(*words)
+        equal(ours.ask("EXEC")[2:], (b":1",))
         subscriber.ask("SUBSCRIBE", "events")
         for script, limit in LIMITS:
             reply = ours.ask("EVAL", "redis.call('set', 'partial', 1) redis.call('publish', 'events', 0) " + script, 0)

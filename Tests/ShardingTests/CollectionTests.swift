@@ -102,6 +102,22 @@ extension MachineBench where Machine == GroupMachine {
         #expect(try bench.reply("llen q") == .integer(2))
     }
 
+    @Test func skippingOwnDeletesCountsTowardsTheLimit() throws {
+        let bench = try MachineBench.finalized()
+        try bench.reply("sadd s kept \(numbers(3_000))")
+        let commands = try [typed("srem s \(numbers(3_000))")] + Array(repeating: typed("smembers s"), count: 1_000)
+        #expect("\(try bench.run(.execute(CommandBatch(Transaction(commands)), nil)))".contains("would scan more"))
+    }
+
+    @Test func anApproximateTrimStopsAtItsByteBudget() throws {
+        let bench = try MachineBench.finalized()
+        let add = try typed("xadd s * field")
+        for _ in 0..<5 {
+            try bench.execute(TypedCommand(add.spec, add.arguments + [[UInt8](repeating: 1, count: 4 << 20)]))
+        }
+        #expect(try bench.reply("xtrim s maxlen ~ 0") == .integer(4))
+    }
+
     @Test func collectionsNeedVersion3AndRefuseNativeWrites() throws {
         #expect(try MachineBench.group().reply("sadd s a") == nil)
         let bench = try MachineBench.finalized()

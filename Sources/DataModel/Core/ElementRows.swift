@@ -22,6 +22,8 @@ final class ElementRows {
     /// Bytes read and written.
     private(set) var work: Int = 0
     private var retained: Int = 0
+    /// All writes, and those since the last scan, which the next one must sort in.
+    private var (writeCount, unsortedCount): (Int, Int) = (0, 0)
 
     init(_ source: any RowSource, isLogged: Bool) {
         self.source = source
@@ -54,10 +56,11 @@ final class ElementRows {
         try charge(key.count + (value?.count ?? 0))
         try retain(key.count + (value?.count ?? 0))
         writes.set(key, value)
+        (writeCount, unsortedCount) = (writeCount + 1, unsortedCount + 1)
     }
 
     func scan(from lower: [UInt8], to upper: [UInt8], reverse: Bool = false) throws -> RowScan {
-        try charge(8 * Self.rowOverhead)
+        try charge(32 * Self.rowOverhead + writeCount * min(exchange(&unsortedCount, with: 0), 256) / 128)
         let next: RowScan = try merged(from: lower, to: upper, reverse: reverse, keysOnly: false)
         return {
             guard let row = try next() else { return nil }
@@ -68,7 +71,11 @@ final class ElementRows {
 
     private func merged(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
         let stored: RowScan = try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
-        return overlay(writes.keys(from: lower, to: upper), on: stored, reverse: reverse) { self.writes[$0] ?? nil }
+        return overlay(writes.keys(from: lower, to: upper), on: stored, reverse: reverse) { key in
+            // Skipping the transaction's own deletes is work too.
+            self.work += 4 * Self.rowOverhead
+            return self.writes[key] ?? nil
+        }
     }
 
     // MARK: - Collection lifecycle

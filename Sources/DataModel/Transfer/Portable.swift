@@ -12,7 +12,7 @@ extension Portable {
     var firstItemRow: [UInt8] { [] }
 
     fileprivate func require(_ length: Int, _ item: CollectionPage.Item) throws {
-        guard item.count == length else { throw ReplyError("it needs \(length) strings, not \(item.count)") }
+        guard item.count == length else { throw ReplyError("its length must be \(length), not \(item.count)") }
     }
 }
 

@@ -16,6 +16,8 @@ internal import Synchronization
 final class ScriptRound {
     private static let nanosecondsMax: UInt64 = 20_000_000
     private static let bytesMax: Int = 4 << 20
+    /// Even a script that only reads needs space for its log entry.
+    private static let fullDiskBytesMax: Int = 64 << 10
     private static let conflictsMax: Int = 16
 
     private struct Attempt: Sendable {
@@ -55,7 +57,11 @@ final class ScriptRound {
             let effects: CommandBatch = CommandBatch(
                 try resolve(transaction, of: request, on: try rows(of: transaction)))
             if let error = effects.first.validationError { throw CommandRefusal(message: error) }
-            if group.node.space.isShort, effects.traits.contains(.addsData) { throw KvError.diskFull }
+            if group.node.space.isShort,
+                effects.traits.contains(.addsData) || effects.payloadBytes > Self.fullDiskBytesMax
+            {
+                throw KvError.diskFull
+            }
             attempts.append(Attempt(request: request, effects: effects, conflicts: conflicts))
             entries.append(GroupCommand.execute(effects, request.session).proposal)
             // Other commands of a MULTI may return large values.

@@ -107,7 +107,14 @@ struct ImportCommand: AsyncParsableCommand {
                 tasks.addTask(executorPreference: executor) {
                     for record in stride(from: lane, to: records.count, by: concurrency).flatMap({ records[$0] }) {
                         if let part = record.collection {
-                            _ = try await client.execute(part.transaction(for: record.key, expiry: record.expiry))
+                            let outcome: KvOutcome = try await client.execute(
+                                part.transaction(for: record.key, expiry: record.expiry))
+                            if !outcome.isCarriedOut {
+                                let name: String = String(decoding: record.key, as: UTF8.self).debugDescription
+                                note(
+                                    "flotilla: warning: skipped part of \(name), which expired or was deleted during the import"
+                                )
+                            }
                         } else if record.expiry == .endless {
                             try await client.put(record.key, record.value)
                         } else {

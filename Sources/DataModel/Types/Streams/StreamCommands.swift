@@ -52,15 +52,18 @@ enum StreamCommands {
         }
 
         func trim(_ stream: StreamValue) throws -> Int {
+            // An approximate trim stops early, so that it never makes `XADD` exceed a limit.
+            var bytesLeft: Int = limit == nil ? .max : 16 << 20
             var ids: [StreamID] = []
             func isSurplus(_ id: StreamID) -> Bool {
                 stream.count - ids.count > lengthMax ?? .max || id < idMin ?? .zero
             }
             guard isSurplus(stream.first) else { return 0 }
-            try stream.visit { id, _ in
+            try stream.visit { id, row in
                 guard isSurplus(id) else { return false }
                 ids.append(id)
-                return ids.count != limit
+                bytesLeft -= row.count + 64
+                return ids.count != limit && bytesLeft > 0
             }
             try stream.remove(ids)
             return ids.count

@@ -45,7 +45,9 @@ extension Command {
     private static func evaluate(_ name: String, _ summary: String) -> Command {
         let (isCached, isReadOnly): (Bool, Bool) = (name.hasPrefix("evalsha"), name.hasSuffix("_ro"))
         let keys: Keys = Keys(find: { CommandSpec.Keys.counted(countAt: 2).positions(in: $0) })
-        return Command(name, -3, keys, ["noscript", "movablekeys"], group: "scripting", summary) {
+        return Command(
+            name, -3, keys, (isReadOnly ? ["readonly"] : []) + ["noscript", "movablekeys"], group: "scripting", summary
+        ) {
             words throws(CommandError) in
             let source: [UInt8]? = isCached ? words.script(named: try words.next()) : try words.cacheScript()
             let (count, rest): (Int, [[UInt8]]) = (Int(try words.integer()), words.rest())

@@ -358,7 +358,8 @@ final class RedisConnection: ChannelInboundHandler {
                 }
                 return true
             }
-            let isExclusive: Bool = !reading.questions.isEmpty
+            // A script's messages must be published before those of the next command.
+            let isExclusive: Bool = !reading.questions.isEmpty || transaction.traits.contains(.script)
             guard running == 0 || !isExclusive else { return false }
             let number: Int = begin(Owed(reading: reading, isMuted: isMuted), isExclusive: isExclusive)
             queue.append(transaction, session: session, number: number)
