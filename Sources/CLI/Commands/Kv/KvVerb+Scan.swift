@@ -82,11 +82,8 @@ extension KvVerb {
         private func object(_ pair: KvPair) -> JSONObject {
             var object: JSONObject = JSONObject()
             object.setBytes("key", pair.key)
-            if let type = pair.type {
-                object.set("type", type)
-            } else if !keysOnly {
-                object.setBytes("value", pair.value)
-            }
+            if let type = pair.type { object.set("type", type) }
+            if !keysOnly { object.setBytes("value", pair.value) }
             return object
         }
 
