@@ -55,7 +55,7 @@ LIMITS = [
 ]
 
 
-@check(["rocksdb"])
+@check(["rocksdb"], alone="a script must reach its CPU limit before the request times out")
 def redis_scripts_match_redis_and_stay_in_the_sandbox(engine):
     with (
         Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,

@@ -93,12 +93,21 @@ final class ScriptRound {
         var principal: Principal = request.caller.principal
         if case .node = principal, let user = request.onBehalfOf { principal = .user(user) }
         let rights: Rights = try pipeline.access.authorizer.keyRights(of: principal)
+        let isRetry: Bool = try request.session.map { try isExecuted($0, in: rows) } ?? false
         return try ScriptRecorder.resolve(transaction, on: rows) { call, recorder in
+            // Apply returns the first attempt's result. A slow script would otherwise time out on every retry.
+            if isRetry { return .error("ERR the script was already executed") }
             let session: ScriptSession = ScriptSession(
                 call, recorder, rights: rights, reportedTime: time?.reportedTime(shardTime: rows.now) ?? rows.now,
                 seed: HostClock.nanoseconds())
             return session.finish(try interpreter.run(call, host: session.execute))
         }
+    }
+
+    private func isExecuted(_ stamp: SessionStamp, in rows: BufferedRows) throws -> Bool {
+        guard let row = try rows.row(KeyRows.key(ShardRows.session, stamp.token)) else { return false }
+        let session: SessionRow = try SessionRow(encoded: row)
+        return stamp.sequence < session.lowest || session.answer(to: stamp.sequence) != nil
     }
 
     /// Proposes the effects and waits until the engine has them. Returns the scripts that must run again.
