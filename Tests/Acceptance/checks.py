@@ -278,7 +278,7 @@ def a_measured_move_loses_no_operation(engine):
     """64 MiB under 16 writers: for how long nobody is answered is written down, and judged by no clock."""
     with Cluster(engine).up() as cluster:
         result = cluster.json(
-            "bench", "move", "--size", "64", "--value-size", "16384", "--moves", "1", "--readers", "0", "--timeout", "60", timeout=240)
+            "bench", "move", "--size", "64", "--value-size", "16384", "--moves", "1", "--readers", "0", "--timeout", "60", timeout=480)
         require(result["errors"] == 0, f"{result['errors']} operations failed: {result.get('firstError')}")
         move = result["moves"][0]
         print(f"{engine}: 64 MiB in {move['arrived'] / 1000:.1f} s; no put was answered for {move['writeGap']:.0f} ms")

@@ -10,6 +10,10 @@ final class ReaderPool: @unchecked Sendable {
 
     /// A faster read cannot have waited for a disk.
     private static let blockedNanosecondsMin: UInt64 = 50_000
+    /// A read that needs this much CPU time returns megabytes. Many of them at once would exceed the memory budget.
+    private static let largeNanosecondsMin: UInt64 = 2_000_000
+    /// The reads of a stalled queue may be large. It adds a few threads at once, and then one per so many intervals.
+    private static let (quickThreads, intervalsPerThread): (Int, Int) = (3, 100)
     private static let watchdogMicroseconds: UInt32 = 1_000
 
     private let threadsMax: Int
@@ -29,6 +33,8 @@ final class ReaderPool: @unchecked Sendable {
     private var (active, waking): (Int, Int) = (0, 0)
     /// Threads that are still in the read they had when the queue last stalled, at `stalledAt` taken reads.
     private var (stalled, stalledAt): (Int, Int) = (0, 0)
+    /// Since a read last finished.
+    private var stalledIntervals: Int = 0
     /// A moving average.
     private var blockedShare: Double = 0
     private var isWatched: Bool = false
@@ -62,9 +68,15 @@ final class ReaderPool: @unchecked Sendable {
         for thread in started { thread.join() }
     }
 
+    /// Needs the lock.
+    private var wanted: Int {
+        let replacements: Int = min(stalled, Self.quickThreads + stalledIntervals / Self.intervalsPerThread)
+        return min(threadsMax, busyThreads + replacements + Int(2 * blockedShare * Double(threadsMax)))
+    }
+
     /// Needs the lock. Returns how many threads to wake.
     private func activateThreads() -> Int {
-        let wanted: Int = min(threadsMax, busyThreads + stalled + Int(2 * blockedShare * Double(threadsMax)))
+
         let added: Int = max(0, min(wanted - active, posted - taken - waking))
         (active, waking) = (active + added, waking + added)
         while threadCount < active {
@@ -90,6 +102,7 @@ final class ReaderPool: @unchecked Sendable {
         monitor.withLock {
             if taken == before.taken, taken < before.posted, waking == 0 {
                 (stalled, stalledAt) = (active, taken)
+                stalledIntervals += 1
                 for _ in 0..<activateThreads() { monitor.wakeOne() }
             }
             isWatched = posted > before.taken
@@ -99,7 +112,7 @@ final class ReaderPool: @unchecked Sendable {
 
     /// Returns after `close`.
     func work() {
-        var switches: Int = 0
+        var usage: Usage
         var batch: ReadDesk.Batch?
         /// The batch's snapshot was taken after this many reads had been confirmed and posted.
         var covered: Int = 0
@@ -113,7 +126,7 @@ final class ReaderPool: @unchecked Sendable {
                 return true
             }
             guard isOpen else { return }
-            switches = Self.voluntarySwitches()
+            usage = Self.threadUsage()
             while let (job, number, posted) = next {
                 if batch?.desk !== job.desk || number > covered {
                     batch?.finish()
@@ -121,11 +134,19 @@ final class ReaderPool: @unchecked Sendable {
                 }
                 let start: UInt64 = HostClock.nanoseconds()
                 batch?.answer(job.read)
-                let earlier: Int = switches
-                if HostClock.nanoseconds() - start >= Self.blockedNanosecondsMin { switches = Self.voluntarySwitches() }
+                let (earlier, elapsed): (Usage, UInt64) = (usage, HostClock.nanoseconds() - start)
+                if elapsed >= Self.blockedNanosecondsMin { usage = Self.threadUsage() }
+                let isLarge: Bool =
+                    elapsed >= Self.largeNanosecondsMin && usage.cpu >= earlier.cpu + Self.largeNanosecondsMin
                 next = monitor.withLock {
                     if number <= stalledAt { stalled -= 1 }
-                    blockedShare += ((switches > earlier ? 1 : 0) - blockedShare) / 64
+                    stalledIntervals = 0
+                    blockedShare += ((usage.switches > earlier.switches ? 1 : 0) - blockedShare) / 64
+                    if isLarge { blockedShare /= 4 }
+                    guard !isLarge || active <= wanted else {
+                        active -= 1
+                        return nil
+                    }
                     defer { for _ in 0..<activateThreads() { monitor.wakeOne() } }
                     return take()
                 }
@@ -148,12 +169,16 @@ final class ReaderPool: @unchecked Sendable {
         return (job, taken, posted)
     }
 
-    /// How often this thread has blocked. Being preempted does not count.
-    private static func voluntarySwitches() -> Int {
+    /// How often a thread has blocked, not counting preemptions, and its CPU time in nanoseconds.
+    private typealias Usage = (switches: Int, cpu: UInt64)
+
+    private static func threadUsage() -> Usage {
         // Glibc hides RUSAGE_THREAD from Swift.
         let thisThread: Int32 = 1
         var usage: rusage = rusage()
         getrusage(thisThread, &usage)
-        return usage.ru_nvcsw
+        var time: timespec = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return (usage.ru_nvcsw, UInt64(time.tv_sec * 1_000_000_000 + time.tv_nsec))
     }
 }
