@@ -114,7 +114,7 @@ class Table:
                 (directory / f"benchmark-{self.name}.svg").write_text(plot(self.bars))
         if self.options.publish:
             section: str = f"(?s)(?<=<!-- {self.name} -->\n).*?(?=<!-- end -->)"
-            PAGE.write_text(re.sub(section, lambda _: self.markdown() + "\n", PAGE.read_text()))
+            PAGE.write_text(re.sub(section, lambda _: self.markdown() + "\n", PAGE.read_text(), count=1))
 
     def markdown(self) -> str:
         columns: list[str] = list(dict.fromkeys(column for row in self.cells.values() for column in row))
