@@ -124,6 +124,33 @@ import Testing
         }
     }
 
+    @Test func rocksDBFreesDeletedRowsThatHadBeenOverwritten() throws {
+        try withTemporaryDirectory { directory in
+            let engine = try open(.rocksdb, directory)
+            for _ in 0..<5 { try write(0..<2_000, valueBytes: 1_000, to: engine) }
+            try write(0..<2_000, valueBytes: nil, to: engine)
+            #expect(try eventually { try engine.statistics().storageBytes < 1 << 20 })
+            try engine.close()
+        }
+    }
+
+    @Test(arguments: [EngineKind.lmdb, .sqlite]) func anIdleEngineAppliesABulkDelete(kind: EngineKind) throws {
+        try withTemporaryDirectory { directory in
+            let engine = try open(kind, directory)
+            try write(0..<12_000, valueBytes: 8, to: engine)
+            try engine.compact()
+            try write(0..<12_000, valueBytes: nil, to: engine)
+            let isClean = try eventually {
+                usleep(100_000)
+                let before = engine.skippedTombstones
+                return try first(engine, in: 0..<16) == nil && engine.skippedTombstones == before
+            }
+            // So few skips do not trigger the cleanup by themselves.
+            #expect(isClean && engine.skippedTombstones < 10_000)
+            try engine.close()
+        }
+    }
+
     @Test(arguments: EngineKind.durable) func startAndStatusReadAFractionOfTheData(kind: EngineKind) throws {
         try withTemporaryDirectory { directory in
             let engine = try open(kind, directory)

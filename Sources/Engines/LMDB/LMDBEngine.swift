@@ -246,6 +246,7 @@
 
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
             loadPace.noteWrite()
+            defer { compactor.noteWrite(batch) }
             try locked { (environment) throws(EngineError) in
                 let families = state.withLock { $0.families }
                 try batch.validate { families[$0] != nil }

@@ -75,7 +75,7 @@
                 let (isGrowing, tombstones): (Bool, RocksDBTombstones) = family.tombstones.withLock {
                     ($0.checkIsGrowing(), $0)
                 }
-                if isGrowing { schedule() }
+                if tombstones.isSettling { schedule() }
                 guard tombstones.debt.isDue || (!isGrowing && tombstones.deletes > 0) else { return }
                 let bytes: UInt64 = Self.bytes(database, family)
                 let liveRows: UInt64 = database.property("estimate-num-keys", of: family)

@@ -211,6 +211,8 @@
         }
 
         private func report(_ skipped: Int, upTo key: [UInt8]?) {
+            // An export or a hash reads the whole family once, which does not justify rewriting it.
+            guard !lower.isEmpty || upper != nil else { return }
             let range: RocksDBTombstones.KeyRange =
                 reverse ? .init(lower: key ?? lower, upper: upper) : .init(lower: lower, upper: key ?? upper)
             owner.compactor.noteSkipped(skipped, in: range, of: family)

@@ -8,12 +8,17 @@
         }
 
         private static let familyBytesMin: UInt64 = 256 << 10
+        /// About 15 s.
+        private static let settledChecks: Int = 30
+        /// Most of a larger family is in the last level, which has no overwritten versions.
+        private static let overwrittenBytesMax: UInt64 = 1 << 30
 
         var deletes: UInt64
         var debt: ScanDebt = ScanDebt()
         /// Covers the tombstones that scans have skipped.
         var scanned: KeyRange?
         private var deletesAtLastCheck: UInt64 = 0
+        private var checksWithoutDeletes: Int = 0
 
         init(deletes: UInt64) { self.deletes = deletes }
 
@@ -31,13 +36,20 @@
         /// and steady deletes after every 200 calls.
         mutating func checkIsGrowing() -> Bool {
             defer { deletesAtLastCheck = deletes }
+            checksWithoutDeletes = deletes == deletesAtLastCheck ? checksWithoutDeletes + 1 : 0
             return deletes - min(deletes, deletesAtLastCheck) > deletes / 200
         }
 
         mutating func resetDeletes() { (deletes, deletesAtLastCheck) = (0, 0) }
 
+        /// Whether `justifiesFullCompaction` can become true without more deletes.
+        var isSettling: Bool { deletes > 0 && checksWithoutDeletes < Self.settledChecks }
+
+        /// - Parameter liveRows: RocksDB's estimate. It includes overwritten versions, so a much smaller share suffices once
+        ///   the deletes have stopped.
         func justifiesFullCompaction(liveRows: UInt64, bytes: UInt64) -> Bool {
-            deletes > liveRows / 2 && bytes >= Self.familyBytesMin
+            deletes > liveRows / (isSettling || bytes > Self.overwrittenBytesMax ? 2 : 16)
+                && bytes >= Self.familyBytesMin
         }
     }
 #endif

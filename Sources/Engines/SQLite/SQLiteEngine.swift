@@ -333,6 +333,7 @@
 
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
             loadPace.noteWrite()
+            defer { compactor.noteWrite(batch) }
             try locked { (writer, state) throws(EngineError) in
                 try batch.validate { state.families.contains($0) }
                 switch waiting.withLock({ $0.overlay.course(of: batch, durability) }) {
