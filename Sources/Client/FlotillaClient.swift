@@ -137,7 +137,7 @@ public final class FlotillaClient: Sendable {
     /// Pairs with `start <= key < end` in key order over all shards, at most `limit`. An empty `end` means no end.
     ///
     /// Each page of a shard is consistent in itself. A shard that moves meanwhile is read on at its new place,
-    /// from after the last key.
+    /// from after the last key. A range within one hash tag queries only the shard of that tag.
     public func scan(
         start: [UInt8] = [], end: [UInt8] = [], limit: Int, keysOnly: Bool = false
     ) async throws(ClientError) -> [Pair] {
@@ -167,7 +167,9 @@ public final class FlotillaClient: Sendable {
     package func scanRecords(start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, take: ([KvPair]) -> Bool)
         async throws(ClientError)
     {
-        var cursors = try await newestShards().map { ShardCursor(shard: $0, next: start) }
+        var shards: [ShardID] = try await newestShards()
+        if Slot.isFixed(from: start, to: end) { shards = [Slot.shard(of: start, shardCount: shards.count)] }
+        var cursors: [ShardCursor] = shards.map { ShardCursor(shard: $0, next: start) }
         var (merged, count, bytes): ([KvPair], Int, Int) = ([], 0, 0)
         let page = max(0, min(limit, 1_000))
         // The first pages of all shards at once, with about twice what each has part in; later ones as the merge uses them up.
@@ -177,6 +179,7 @@ public final class FlotillaClient: Sendable {
             for index in cursors.indices where cursors[index].needsPage {
                 try await fill(&cursors[index], end: end, page: page, keysOnly: keysOnly)
             }
+            cursors.removeAll { $0.head == nil && $0.isDone }
             let heads = cursors.indices.filter { cursors[$0].head != nil }
             guard
                 let least = heads.min(by: { left, right in

@@ -74,16 +74,18 @@ extension RequestPipeline {
                 return .success(.transacted(outcome))
             }
         case .scan(let scan):
-            if mayWait, let expiry = try reader.nextKeyEnd(scan.shard),
-                try expiry <= reader.time(of: scan.shard, at: group.node.host?.time)
+            // Most shards have no key in a bounded range, and then need no look at their expiry index.
+            let isBounded: Bool = !scan.end.isEmpty
+            if mayWait, !isBounded, try hasDueKey(scan.shard, reader, in: group) { return nil }
+            let page: Result<(pairs: [KvPair], more: Bool), KeyRefusal> = try reader.scan(
+                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
+                withExpiry: scan.withExpiry, bytesMax: Self.pageBytesMax)
+            if mayWait, isBounded, case .success(let found) = page, !found.pairs.isEmpty,
+                try hasDueKey(scan.shard, reader, in: group)
             {
                 return nil
             }
-            return try reader.scan(
-                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
-                withExpiry: scan.withExpiry,
-                bytesMax: Self.pageBytesMax
-            ).map { .page(pairs: $0.pairs, more: $0.more) }
+            return page.map { .page(pairs: $0.pairs, more: $0.more) }
         case .listSessions(let page):
             let time: Milliseconds = try reader.time(of: page.shard)
             return try reader.sessions(page.shard, after: page.after, limit: Self.pageSize(page.limit)).map {
@@ -91,6 +93,11 @@ extension RequestPipeline {
             }
         case .closeSession, .clear: invariantFailure("a write reached the read stage")
         }
+    }
+
+    private func hasDueKey(_ shard: ShardID, _ reader: GroupReader, in group: LocalGroup) throws(EngineError) -> Bool {
+        guard let expiry = try reader.nextKeyEnd(shard) else { return false }
+        return try expiry <= reader.time(of: shard, at: group.node.host?.time)
     }
 
     private static func pageSize(_ limit: Int) -> Int { limit == 0 ? pageRowsMax : min(limit, pageRowsMax) }

@@ -203,11 +203,11 @@ public struct GroupReader {
         var bytes = 0
         var more = false
         let upper = end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(end)
-        // Some may have ended and be there still: their records say so, keys alone don't.
-        let firstEnd = try firstKeyEnd(in: family, after: 0)
-        let now = try firstEnd == nil ? 0 : time(of: shard)
-        let hasEnded = firstEnd.map { $0 <= now } ?? false
-        let contents: CursorContents = keysOnly && !hasEnded ? .keys : .pairs
+        // Only its record shows that a key has expired. The expiry index tells whether a scan of keys must read those.
+        let now: Milliseconds = try time(of: shard)
+        let firstExpiry: Milliseconds? = try keysOnly ? firstKeyEnd(in: family, after: 0) : nil
+        let readsRecords: Bool = !keysOnly || firstExpiry.map { $0 <= now } ?? false
+        let contents: CursorContents = readsRecords ? .pairs : .keys
         let cursor = try view.cursor(
             family, lower: KeyRows.userKey(start), upper: upper, reverse: false, reading: contents)
         while !more {
@@ -217,7 +217,7 @@ public struct GroupReader {
                 break
             }
             let isShown: Void? = try cursor.next { key, value in
-                if hasEnded, let end = KeyRows.end(ofRecord: value), end <= now { return }
+                if readsRecords, let end = KeyRows.end(ofRecord: value), end <= now { return }
                 if pairs.count >= limit || (bytes >= bytesMax && !pairs.isEmpty) {
                     more = true
                     return
