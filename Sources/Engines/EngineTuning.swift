@@ -24,14 +24,15 @@ package struct EngineTuning: Sendable, Equatable {
         let writeBufferMax: Int = kind == .rocksdb ? 256 << 20 : 40 << 20
         writeBufferBytes = overrides[.writeBuffer].map { $0 << 20 } ?? min(cacheBytes / 4, writeBufferMax)
         rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? min(cacheBytes / 4, 128 << 20)
-        // Buffers that are being flushed and the row cache's hash table count too.
+        // Buffers that are being flushed and the row cache's hash table count too. An eighth is left for table readers,
+        // compaction buffers, connections and the allocator's fragmentation.
         let reserved: Int = writeBufferBytes * 3 / 2 + rowCacheBytes * 9 / 8
-        blockCacheBytes = cacheBytes - reserved
+        blockCacheBytes = cacheBytes - cacheBytes / 8 - reserved
         guard blockCacheBytes >= 4 << 20 else {
             throw EngineOption.Invalid(
                 """
                 write_buffer_mb and row_cache_mb need \(reserved >> 20) MiB with their overhead, which leaves less than \
-                4 of \(cacheBytes >> 20) MiB for the engine's cache; lower them or raise --cache-size
+                an eighth plus 4 of \(cacheBytes >> 20) MiB for the engine; lower them or raise --cache-size
                 """)
         }
         readThreads = overrides[.readThreads] ?? min(max(8 * cores, 32), 128)

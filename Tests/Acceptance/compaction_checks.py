@@ -1,6 +1,8 @@
 """`flotilla group compact`, the sizing flags and the YCSB workloads."""
 
 import json
+import signal
+from pathlib import Path
 
 from checks import check
 from harness import Cluster, Writers, require
@@ -57,3 +59,35 @@ def ycsb_runs_on_a_node_with_small_caches(engine):
         for letter in "abcef":
             row = cluster.json(*bench, f"--work=ycsb-{letter}")[0]
             require((row["operations"], row["errors"]) == (200, 0), str(row))
+
+
+@check(["rocksdb", "lmdb", "sqlite"])
+def caches_stay_within_the_configured_total(engine):
+    cluster = Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, retain=20)
+    cluster.group_options = ["--cache-size=32", "--check-interval=0"]
+    with cluster.up():
+        node = cluster.group(100)[0]
+
+        def heap_mebibytes():
+            return int(Path(f"/proc/{node.process.pid}/status").read_text().split("RssAnon:")[1].split()[0]) >> 10
+
+        empty = heap_mebibytes()
+        load(cluster, 50_000, 1800)
+        # Recent log entries have their own limit.
+        node.kill(signal.SIGTERM)
+        node.start()
+        cluster.leader(100)
+        row = cluster.json("bench", "cluster", "--work=get", "--loaded", "--key-space=50000", "--count=40000")[0]
+        require(row["errors"] == 0, str(row))
+        growth = heap_mebibytes() - empty
+        require(4 < growth <= 32, f"reading 86 MiB with --cache-size=32 grew the heap by {growth} MiB")
+
+
+@check(["rocksdb"])
+def scan_within_a_hash_tag_needs_only_its_shard(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=2).up() as cluster:
+        # The tag b is in the lower half of the slots.
+        cluster.put_many([("{a}1", "v"), ("{b}1", "v"), ("{b}2", "v"), ("{c}1", "v")])
+        cluster.group(cluster.query()["shards"][1])[0].kill()
+        keys = cluster.run("kv", "scan", "--prefix={b}", "--keys-only").split()
+        require(keys == [b"{b}1", b"{b}2"], str(keys))

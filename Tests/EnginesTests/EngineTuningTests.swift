@@ -9,7 +9,7 @@ import Testing
     @Test(arguments: [32, 100, 4_096, 1 << 24]) func partsStayWithinTheTotal(mebibytes: Int) throws {
         let tuning = try tuning(mebibytes)
         #expect(tuning.blockCacheBytes + tuning.writeBufferBytes + tuning.rowCacheBytes <= mebibytes << 20)
-        #expect(tuning.blockCacheBytes >= (mebibytes << 20) / 3)
+        #expect(tuning.blockCacheBytes >= (mebibytes << 20) / 5)
     }
 
     @Test func followsTheMachineUnlessOverridden() throws {
