@@ -1,7 +1,9 @@
 """Standalone mode, follower reads, and the commands that describe a node."""
 
+import itertools
 import signal
 import time
+from functools import partial
 
 from checks import check
 from harness import Cluster, require, wait_for
@@ -102,3 +104,24 @@ def follower_reads_are_linearizable(engine):
         for _ in range(4):
             equal(cluster.run("kv", "get", "--follower-reads", "n").strip(), b"100")
         equal(cluster.run("kv", "scan", "--follower-reads").split(), [b"n", b"100"])
+
+
+@check(["mixed"])
+def follower_reads_stay_current_across_migrations(engine):
+    with Cluster(engine, controllers=1, shards=1, resp=True).up() as cluster:
+        readers = {gid: Line(follower_of(cluster, gid).resp_port, timeout=60) for gid in (100, 101)}
+        for reader in readers.values():
+            reader.ask("READONLY")
+        numbers = itertools.count()
+
+        def write_and_read(target):
+            value = b"%d" % next(numbers)
+            cluster.run("kv", "put", "n", value.decode())
+            replies = {gid: reader.ask("GET", "n") for gid, reader in readers.items()}
+            require(all(reply == b"$" + value or reply[:1] == b"-" for reply in replies.values()), f"{value} {replies}")
+            return replies[target] == b"$" + value and cluster.settled()
+
+        for target in (100, 101, 100):
+            if cluster.query()["shards"] != [target]:
+                cluster.move(0, target)
+            wait_for(f"a read on a follower of group {target}", partial(write_and_read, target), 60)
