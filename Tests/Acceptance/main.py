@@ -53,6 +53,7 @@ import transfer_checks  # noqa: F401
 import upgrade_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401
+import selection
 
 JOBS = 5
 # About how long each check takes, on the slowest of its engines; --record writes it.
@@ -66,12 +67,12 @@ class Mistake(Exception):
 
 class Options:
     def __init__(self, arguments):
-        self.list = self.quick = self.record = False
+        self.list = self.quick = self.standard = self.record = False
         self.jobs, self.words, self.within, self.beside = JOBS, [], None, []
         arguments = list(arguments)
         while arguments:
             argument = arguments.pop(0)
-            if argument in ("--list", "--quick", "--record"):
+            if argument in ("--list", "--quick", "--standard", "--record"):
                 setattr(self, argument[2:], True)
             elif argument.split("=")[0] == "--jobs":
                 value = argument.partition("=")[2] if "=" in argument else arguments.pop(0) if arguments else ""
@@ -93,7 +94,8 @@ class Options:
                 self.words.append(argument)
 
     def chosen(self):
-        rows = [row for row in checks.CHECKS if not self.words or any(word in row.name for word in self.words)]
+        rows = selection.standard(checks.CHECKS) if self.standard else checks.CHECKS
+        rows = [row for row in rows if not self.words or any(word in row.name for word in self.words)]
         if not rows:
             raise Mistake(f"no check is named like {' '.join(self.words)}; --list shows them")
         if self.quick:
@@ -175,4 +177,5 @@ def main(arguments):
     return 1 if count["failed"] else 0
 
 
-sys.exit(main(sys.argv[1:]))
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,46 @@
+"""The checks that `scripts/accept --standard`, and so CI, runs."""
+
+# The simulator or a shorter check covers the same behavior.
+LONG = {
+    "every_page_has_its_pictures_of_a_real_cluster",
+    "whatever_is_lost_in_a_move_it_ends_with_one_owner_and_all_writes",
+}
+# Expensive. Other checks migrate, back up and read data on each engine.
+FIRST_ENGINE = {
+    "a_backup_goes_into_a_live_cluster_under_a_prefix",
+    "a_dashboard_shows_how_far_a_move_has_come",
+    "a_measured_move_loses_no_operation",
+    "export_and_dump_import_exactly",
+}
+# A mixed cluster would not exercise every engine in the role that matters. A single replica would be on RocksDB.
+EVERY_ENGINE = {
+    "a_directory_of_another_engine_is_refused_unchanged",
+    "a_follower_that_is_far_behind_gets_a_snapshot",
+    "a_member_that_missed_moves_catches_up",
+    "a_stopped_node_is_inspected_saved_and_verified",
+    "appends_survive_kill_of_all_nodes_three_times",
+    "collections_survive_migration_backup_and_export",
+    "fencing_outlasts_restarts_after_give_up",
+    "killing_the_target_between_staging_and_activation_finishes_the_move",
+    "moving_every_shard_there_and_back_loses_nothing",
+    "one_survivor_goes_on_for_a_group_that_lost_its_quorum",
+    "status_counts_keys_and_marks_estimates",
+}
+
+
+def standard(checks):
+    """Of a check for each engine and for a mixed cluster, only the mixed run remains."""
+    engines = {}
+    for check in checks:
+        engines.setdefault(check.function.__name__, []).append(check.engine)
+    unknown = (LONG | FIRST_ENGINE | EVERY_ENGINE) - engines.keys()
+    if unknown:
+        raise LookupError(f"selection.py names checks that do not exist: {sorted(unknown)}")
+    for name, own in engines.items():
+        if name in LONG:
+            engines[name] = []
+        elif name in FIRST_ENGINE:
+            engines[name] = own[:1]
+        elif name not in EVERY_ENGINE and set(own) == {"rocksdb", "lmdb", "sqlite", "mixed"}:
+            engines[name] = ["mixed"]
+    return [check for check in checks if check.engine in engines[check.function.__name__]]
