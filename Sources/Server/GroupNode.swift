@@ -105,6 +105,7 @@ public final class GroupNode: Sendable {
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
                     tasks.addTask { await node.trimPaddedExpiries() }
+                    tasks.addTask { await node.completeKeySamples() }
                     tasks.addTask { await node.maintainFence() }
                     tasks.addTask { await ConsistencyMonitor(comparer: source.comparer).run() }
                     await mover.run()

@@ -1,6 +1,7 @@
 """Redis collections in migration, backup, export, the inspector and the dashboard, and key counts."""
 
 import json
+import os
 import sqlite3
 import subprocess
 
@@ -133,3 +134,26 @@ def status_counts_keys_and_marks_estimates(engine):
         require(is_estimate and 3500 < keys < 6500, f"5,002 keys are reported as {keys}")
         equal(counted(exact=True), (5002, False))
         require(b"~%d" % keys in cluster.run("group", "status", "--gid", "100"), "the table must mark the estimate")
+
+
+@check(["rocksdb", "lmdb", "sqlite"])
+def status_counts_a_few_large_or_often_written_keys(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1, resp=True).up() as cluster:
+        line = Line(cluster.nodes[1].resp_port, timeout=60)
+
+        def counted():
+            line.ask("GET", "n")
+            return cluster.status(100)[0]["shards"][0]["keys"]
+
+        # Creates the shard's sample.
+        names = [f"{{t}}{number}" for number in range(500)]
+        line.ask("MSET", *(word for name in names for word in (name, "v")))
+        line.ask("DEL", *names)
+        for _ in range(600):
+            line.ask("SET", "n", os.urandom(10_000))
+        equal(counted(), 1)
+        cluster.run("group", "compact", "--force")
+        for number in range(30):
+            line.ask("SET", f"large{number}", os.urandom(200_000), "EX", 1000)
+        keys = counted()
+        require(20 <= keys <= 45, f"31 keys are reported as {keys}")

@@ -142,6 +142,20 @@ extension MachineBench where Machine == GroupMachine {
         #expect(try bench.reply("hget h b") == .bytes(bytes("1")))
     }
 
+    @Test func passTimeCompletesTheSampleOfAShardWithoutWrites() throws {
+        let bench = try MachineBench.group(shards: 1)
+        _ = try bench.run((0..<8_000).map { command("key\($0)", .set(value: [])) })
+        let family = try #require(try bench.reader.family(0))
+        try bench.run(.passTime)
+        try bench.run(.activateVersion(activationOfVersion3))
+        for _ in 0..<8 {
+            #expect(try bench.reader.unsampledFamilies() == [family])
+            try bench.run(.passTime)
+        }
+        #expect(try bench.reader.unsampledFamilies().isEmpty)
+        #expect((6_500...9_500).contains(try bench.reader.estimatedKeys(in: family) ?? 0))
+    }
+
     @Test func theKeyEstimateIgnoresOverwritesAndIncludesOlderKeys() throws {
         let bench = try MachineBench.group(shards: 1)
         func estimate(after action: KeyAction, _ keys: Range<Int>) throws -> UInt64? {

@@ -9,6 +9,8 @@ struct ShardSizer {
     private static let shardBytesMax: UInt64 = 1 << 20
     /// A larger shard with few keys has large values or many tombstones. Both make a scan slow.
     private static let storedBytesMax: UInt64 = 4 << 20
+    /// The sample cannot tell so few keys from none, so larger shards are scanned too.
+    private static let (coarseKeysMax, coarseBytesMax): (UInt64, UInt64) = (256, 256 << 20)
 
     let reader: GroupReader
     let view: any ReadView
@@ -30,10 +32,12 @@ struct ShardSizer {
         let stored: FamilyStatistics = try engine.statistics(of: family)
         let sampled: UInt64? = try reader.estimatedKeys(in: family)
         // Without a sample, only the number of rows is known. A session has two.
-        row.keys = sampled ?? stored.keys - min(stored.keys, UInt64(sessions) * 2)
+        let rows: UInt64 = stored.keys - min(stored.keys, UInt64(sessions) * 2)
+        row.keys = sampled ?? rows
         (row.bytes, row.keysEstimated) = (stored.bytes, true)
         let hasCollections: Bool = try view.get(family, key: [KeyRows.lastCollection]) != nil
-        let isSmall: Bool = stored.bytes <= Self.storedBytesMax
+        let isCoarse: Bool = sampled ?? .max <= Self.coarseKeysMax
+        let isSmall: Bool = stored.bytes <= (isCoarse && rows > 0 ? Self.coarseBytesMax : Self.storedBytesMax)
         guard sampled ?? 0 <= 2 * Self.shardRowsMax, isSmall || hasCollections || sampled == nil, rowsLeft > 0,
             bytesLeft > 0
         else { return }
@@ -41,6 +45,11 @@ struct ShardSizer {
             of: row.shard, rowsMax: Self.shardRowsMax, bytesMax: Self.shardBytesMax)
         rowsLeft -= isComplete ? Int(keys) : Self.shardRowsMax
         bytesLeft -= Int(bytes)
+        if isCoarse {
+            // A few large values. Compression understates their number, so the sample limits the correction.
+            let extrapolated: UInt64 = min(rows, stored.bytes * keys / max(bytes, 1))
+            row.keys = min(max(extrapolated, row.keys / 2), row.keys + Self.coarseKeysMax)
+        }
         (row.keys, row.keysEstimated) = (isComplete ? keys : max(keys, row.keys), !isComplete)
         if isComplete, !hasCollections { row.bytes = bytes }
     }

@@ -6,10 +6,13 @@ internal import RaftLog
 
 /// Stores element rows, and removes those of deleted collections in the background.
 extension GroupMachine {
-    /// The element rows and bytes that one `passTime` entry removes.
-    struct GarbageBudget {
-        var rows: Int = 16_384
-        var bytes: Int = 16 << 20
+    /// The rows and bytes that one log entry may still visit.
+    struct RowBudget {
+        /// For the element rows that a `passTime` entry removes.
+        static let garbage: RowBudget = RowBudget(rows: 16_384, bytes: 16 << 20)
+
+        var rows: Int
+        var bytes: Int
 
         var isSpent: Bool { rows <= 0 || bytes <= 0 }
     }
@@ -42,7 +45,7 @@ extension GroupMachine {
     }
 
     mutating func removeGarbage(
-        _ shard: ShardID, within budget: inout GarbageBudget, at index: LogIndex, _ context: inout ApplyContext
+        _ shard: ShardID, within budget: inout RowBudget, at index: LogIndex, _ context: inout ApplyContext
     ) throws(EngineError) {
         guard !budget.isSpent, let family = context.families[ShardRecord.family(shard)],
             try mayHoldCollections(shard, family, in: context)
@@ -59,8 +62,8 @@ extension GroupMachine {
     }
 
     @inline(never)
-    private static func keys(
-        from lower: [UInt8], to upper: [UInt8]?, in family: FamilyID, within budget: inout GarbageBudget,
+    static func keys(
+        from lower: [UInt8], to upper: [UInt8]?, in family: FamilyID, within budget: inout RowBudget,
         _ context: ApplyContext
     ) throws(EngineError) -> [[UInt8]] {
         let next: RowIterator<EngineError> = try context.storage.rows(

@@ -165,9 +165,10 @@ public struct GroupMachine: StateMachine {
             }
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
-            var garbage: GarbageBudget = GarbageBudget()
+            var garbage: RowBudget = .garbage
             let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
             try trimPadding(in: served, at: entry.index, &context)
+            try backfillSample(in: served, at: entry.index, &context)
             // Another one comes first each time, so that none takes all there is.
             let first = served.isEmpty ? 0 : Int(entry.index % UInt64(served.count))
             for shard in served[first...] + served[..<first] {

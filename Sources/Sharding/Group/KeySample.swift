@@ -9,8 +9,8 @@ internal import RaftLog
 /// An exact counter would add a read to every put. This one adds it to one put in `ratio`.
 struct KeySample: Equatable {
     static let ratio: UInt64 = 64
-    /// The keys from before cluster version 3 that each sampled write examines.
-    static let backfillKeys: Int = 1_024
+    /// Bounds the keys from before cluster version 3 that one sampled write or `passTime` entry examines.
+    static let backfill: GroupMachine.RowBudget = GroupMachine.RowBudget(rows: 1_024, bytes: 4 << 20)
 
     var count: UInt64 = 0
     /// The first row that is not yet counted. Empty once all are.
@@ -38,13 +38,7 @@ extension GroupMachine {
         guard version >= .v3, KeySample.includes(key) else { return }
         let before: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))
         var sample: KeySample = before
-        if !sample.frontier.isEmpty {
-            let rows: [[UInt8]] = try context.scan(
-                family, lower: sample.frontier, upper: [KeyRows.user + 1], limit: KeySample.backfillKeys, reading: .keys
-            ).map { $0.key }
-            sample.count += UInt64(rows.count { $0.dropFirst().withUnsafeBytes(KeySample.includes) })
-            sample.frontier = rows.count < KeySample.backfillKeys ? [] : rows[rows.count - 1] + [0]
-        }
+        if !sample.frontier.isEmpty { try Self.backfill(&sample, in: family, context) }
         let row: [UInt8] = KeyRows.userKey(Array(key))
         if sample.frontier.isEmpty || row.lexicographicallyPrecedes(sample.frontier),
             try (context.get(family, row) != nil) != exists
@@ -53,6 +47,30 @@ extension GroupMachine {
         }
         if sample != before { try setRow(shard, family, [KeyRows.sample], sample.row, at: index, in: &context) }
     }
+
+    /// Advances the first incomplete sample, because a shard may never get a sampled write.
+    mutating func backfillSample(in served: [ShardID], at index: LogIndex, _ context: inout ApplyContext)
+        throws(EngineError)
+    {
+        guard version >= .v3 else { return }
+        for shard in served {
+            guard let family = context.families[ShardRecord.family(shard)] else { continue }
+            var sample: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))
+            guard !sample.frontier.isEmpty else { continue }
+            try Self.backfill(&sample, in: family, context)
+            return try setRow(shard, family, [KeyRows.sample], sample.row, at: index, in: &context)
+        }
+    }
+
+    private static func backfill(_ sample: inout KeySample, in family: FamilyID, _ context: ApplyContext)
+        throws(EngineError)
+    {
+        var budget: RowBudget = KeySample.backfill
+        let rows: [[UInt8]] = try keys(
+            from: sample.frontier, to: [KeyRows.user + 1], in: family, within: &budget, context)
+        sample.count += UInt64(rows.count { $0.dropFirst().withUnsafeBytes(KeySample.includes) })
+        sample.frontier = budget.isSpent ? rows[rows.count - 1] + [0] : []
+    }
 }
 
 extension GroupReader {
@@ -60,6 +78,15 @@ extension GroupReader {
     package func estimatedKeys(in family: FamilyID) throws(EngineError) -> UInt64? {
         let sample: KeySample = KeySample(row: try view.get(family, key: [KeyRows.sample]))
         return sample.frontier.isEmpty ? sample.count &* KeySample.ratio : nil
+    }
+
+    /// The families of the served shards whose samples `passTime` entries would advance.
+    package func unsampledFamilies() throws(EngineError) -> [FamilyID] {
+        var families: [FamilyID] = []
+        for (shard, record) in try records() where record.state == .serving {
+            if let family = try family(shard), try estimatedKeys(in: family) == nil { families.append(family) }
+        }
+        return families
     }
 
     /// Counts a shard's live keys and their bytes. It stops after `rowsMax` rows or `bytesMax` bytes.
