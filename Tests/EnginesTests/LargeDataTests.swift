@@ -129,7 +129,8 @@ import Testing
             let engine = try open(.rocksdb, directory)
             for _ in 0..<5 { try write(0..<2_000, valueBytes: 1_000, to: engine) }
             try write(0..<2_000, valueBytes: nil, to: engine)
-            #expect(try eventually { try engine.statistics().storageBytes < 1 << 20 })
+            // The rows took 10 MB. RocksDB preallocates 4 MiB for its manifest.
+            #expect(try eventually { try engine.statistics().storageBytes < 5 << 20 })
             try engine.close()
         }
     }
