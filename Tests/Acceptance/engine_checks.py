@@ -167,7 +167,7 @@ def engine_out_of_space(engine):
         script = (
             f"{mount} && mkdir {place}/engine && head -c 24000000 /dev/zero > {place}/ballast && "
             f"head -c 24000000 /dev/zero > {place}/ballast2 && "
-            f"exec timeout 60 {writer} fill {engine} {place}/engine 1 {place}/ballast")
+            f"exec {writer} fill {engine} {place}/engine 1 {place}/ballast")
         done = subprocess.run(
             namespace + ["sh", "-c", script], capture_output=True, timeout=300,
             env=dict(os.environ, SWIFT_BACKTRACE="enable=no"))

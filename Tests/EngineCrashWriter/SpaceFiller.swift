@@ -5,7 +5,7 @@ import Foundation
 /// Fills the disk, looks, makes room by removing `ballast`, and goes on: first in the open engine, then, with the disk
 /// full once more and `ballast`2 removed, after reopening. One line: "right …" or "broken …".
 func fill(_ kind: EngineKind, _ directory: String, seed: UInt64, ballast: String) -> String {
-    let batches = NumberedBatches(seed: seed)
+    let batches = NumberedBatches(seed: seed, hasRandomValues: true)
     var stage = "opening"
     do {
         var engine = try kind.open(directory)
@@ -98,7 +98,8 @@ private func reopenWhileFull(
 private func writeUntilFull(
     _ engine: any StorageEngine, _ batches: NumberedBatches, from first: Int, _ promises: inout Promises
 ) throws -> Int {
-    for number in first..<first + 1_000_000 {
+    // A batch stores about 15 kB, so this exceeds the 128 MiB disk.
+    for number in first..<first + 10_000 {
         do throws(EngineError) {
             try engine.write(batches.batch(number), durability: batches.durability(number))
         } catch {

@@ -15,6 +15,8 @@ import Foundation
 public struct NumberedBatches: Sendable {
     public let seed: UInt64
     public let turnover: Bool
+    /// RocksDB compresses the default values about a hundredfold.
+    private let hasRandomValues: Bool
 
     public static let families = [FamilyID(2), FamilyID(3)]
     public static let log = FamilyID(4)
@@ -28,9 +30,10 @@ public struct NumberedBatches: Sendable {
     private static let firstPassing: UInt64 = 100
     private static let firstLoaded: UInt64 = 1000
 
-    public init(seed: UInt64, turnover: Bool = false) {
+    public init(seed: UInt64, turnover: Bool = false, hasRandomValues: Bool = false) {
         self.seed = seed
         self.turnover = turnover
+        self.hasRandomValues = hasRandomValues
     }
 
     private func random(_ number: Int, _ purpose: UInt64, below bound: UInt64) -> UInt64 {
@@ -42,6 +45,10 @@ public struct NumberedBatches: Sendable {
     func value(_ number: Int) -> [UInt8] {
         let size =
             random(number, 1, below: 20) == 0 ? random(number, 2, below: 200_000) : random(number, 2, below: 2_000)
+        if hasRandomValues {
+            var generator = SeededRandom(seed: SeededRandom.hash(seed, UInt64(number)))
+            return row(number) + generator.bytes(Int(size))
+        }
         return row(number) + [UInt8](repeating: UInt8(number & 0xff), count: Int(size))
     }
 
