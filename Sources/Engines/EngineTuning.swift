@@ -9,6 +9,9 @@ package struct EngineTuning: Sendable, Equatable {
     package var readThreads: Int = 4
     package var backgroundJobs: Int = 2
     package var openFiles: Int = 512
+    /// How long one RocksDB write waits for flushes while the memtables exceed `memtableBytesMax`.
+    /// A longer wait would look like a stalled disk and transfer leadership.
+    package var flushTimeout: Duration = .milliseconds(100)
     /// Lets the kernel read around LMDB's page faults, which helps only if most of the file will be read.
     package var readsAhead: Bool = false
     package var overrides: [EngineOption: Int] = [:]
@@ -26,7 +29,7 @@ package struct EngineTuning: Sendable, Equatable {
         rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? min(cacheBytes / 4, 128 << 20)
         // Buffers that are being flushed and the row cache's hash table count too. An eighth is left for table readers,
         // compaction buffers, connections and the allocator's fragmentation.
-        let reserved: Int = writeBufferBytes * 3 / 2 + rowCacheBytes * 9 / 8
+        let reserved: Int = memtableBytesMax + rowCacheBytes * 9 / 8
         blockCacheBytes = cacheBytes - cacheBytes / 8 - reserved
         guard blockCacheBytes >= 4 << 20 else {
             throw EngineOption.Invalid(
@@ -49,6 +52,9 @@ package struct EngineTuning: Sendable, Equatable {
         guard overrides[.writeBuffer] == nil else { return }
         writeBufferBytes = min(writeBufferBytes, max(EngineTuning().writeBufferBytes, Int(freeDiskBytes / 64)))
     }
+
+    /// Includes the write buffers that are being flushed.
+    package var memtableBytesMax: Int { writeBufferBytes * 3 / 2 }
 
     /// The rest of the write buffers is for rows that are not yet durable, and for copies held by snapshots.
     var journalBytes: Int { writeBufferBytes * 2 / 5 }

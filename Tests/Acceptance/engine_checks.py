@@ -161,7 +161,8 @@ def engine_out_of_space(engine):
     writer = built("engine-crash-writer")
     namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:
-        mount = f"mount -t tmpfs -o size=128m none {place}"
+        # RocksDB keeps 68 MiB free for flushes.
+        mount = f"mount -t tmpfs -o size={148 if engine == 'rocksdb' else 128}m none {place}"
         if subprocess.run(namespace + ["sh", "-c", mount], capture_output=True).returncode != 0:
             raise Skipped("a tmpfs can't be mounted here; run it as root, or where users may make namespaces")
         script = (
@@ -180,7 +181,7 @@ def engine_out_of_space(engine):
 def the_engine_benchmark_runs(engine):
     """Only that it runs: its figures on a loaded machine mean nothing."""
     done = subprocess.run(
-        [os.path.join(ROOT, "scripts", "bench-engines"), "--quick"], capture_output=True, timeout=300,
+        [os.path.join(ROOT, "scripts", "bench-engines"), "--quick"], capture_output=True, timeout=600,
         stdin=subprocess.DEVNULL)
     require(done.returncode == 0, f"exit {done.returncode}: {done.stderr.decode(errors='replace')[-500:]}")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:

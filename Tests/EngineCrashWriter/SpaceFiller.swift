@@ -98,7 +98,7 @@ private func reopenWhileFull(
 private func writeUntilFull(
     _ engine: any StorageEngine, _ batches: NumberedBatches, from first: Int, _ promises: inout Promises
 ) throws -> Int {
-    // A batch stores about 15 kB, so this exceeds the 128 MiB disk.
+    // A batch stores about 15 kB, so this exceeds the test disk's free space.
     for number in first..<first + 10_000 {
         do throws(EngineError) {
             try engine.write(batches.batch(number), durability: batches.durability(number))

@@ -72,6 +72,30 @@ import Testing
         }
     }
 
+    @Test func memtablesStayWithinTheirBudgetWhenBatchesSpanManyFamilies() throws {
+        try withTemporaryDirectory { directory in
+            var tuning = EngineTuning()
+            tuning.writeBufferBytes = 4 << 20
+            tuning.flushTimeout = .seconds(60)
+            let engine = try #require(try EngineKind.rocksdb.open(directory, tuning: tuning) as? RocksDBEngine)
+            let families = (2..<34).map { FamilyID($0) }
+            for family in families { try engine.createFamily(family) }
+            var peak: UInt64 = 0
+            for number in 0..<16 {
+                var batch = WriteBatch()
+                for family in families {
+                    batch.put(family, key: key(number), value: [UInt8](repeating: 1, count: 30_000))
+                }
+                try engine.write(batch, durability: .buffered)
+                peak = max(peak, try engine.memtableBytes())
+            }
+            // The last batch comes on top of the limit.
+            #expect((3 << 20...tuning.memtableBytesMax + 1 << 20).contains(Int(peak)))
+            for family in families { #expect(try engine.snapshot().contentHash(of: family).count == 16) }
+            try engine.close()
+        }
+    }
+
     @Test func lmdbMapsItsFileWithoutReadAhead() throws {
         try withTemporaryDirectory { directory in
             let engine = try open(.lmdb, directory)

@@ -35,6 +35,7 @@
         let recovery: RocksOptions.Recovery
         package let space: Mutex<RocksSpace>
         private let compactor: RocksDBCompactor
+        private let memtableLimit: Mutex<RocksDBMemtableLimit>
 
         public var kind: EngineKind { .rocksdb }
         public var capabilities: EngineCapabilities {
@@ -79,8 +80,9 @@
             let reached = rocksdb_get_latest_sequence_number(opened.database.raw)
             progress = Mutex(Progress(synced: mark.found, uncovered: reached > mark.found ? reached : 0))
             manifest = Mutex(RocksManifest(directory: path))
-            let floorBytes: UInt64 = UInt64(max(tuning.writeBufferBytes, 40 << 20)) + 8 << 20
+            let floorBytes: UInt64 = UInt64(max(tuning.memtableBytesMax, 40 << 20)) + 8 << 20
             space = Mutex(RocksSpace(path: path, floorBytes: floorBytes))
+            memtableLimit = Mutex(RocksDBMemtableLimit(tuning))
             compactor = RocksDBCompactor(path: path, floorBytes: floorBytes)
             if !readOnly { compactor.start(opened.database, opened.families.map(\.family)) }
         }
@@ -198,6 +200,11 @@
 
         // MARK: - Writing
 
+        package func memtableBytes() throws(EngineError) -> UInt64 {
+            let (database, map): (RocksDatabase, FamilyMap<RocksFamily>) = try opened()
+            return RocksDBMemtableLimit.bytes(database, map.families.compactMap { map[$0] })
+        }
+
         public func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
             loadPace.noteWrite()
             try writer.withTurn { () throws(EngineError) in
@@ -208,6 +215,7 @@
                     return
                 }
                 try space.withLock { (space) throws(EngineError) in try space.check(batch.byteCount) }
+                memtableLimit.withLock { $0.admit(batch.byteCount, database, families) }
                 var hasDeletes: Bool = false
                 for operation in batch.operations where operation.kind != .put {
                     if operation.kind == .delete {

@@ -8,11 +8,15 @@
 extern "C" {
 #endif
 
+struct rocksdb_flushoptions_t;
 struct rocksdb_options_t;
 
 /// Has RocksDB keep what is written in a B+ tree instead of its skip list (decision 0044). The options must order keys by their
 /// bytes. False, and nothing is changed: this isn't the version of RocksDB that it was tested with.
 bool flotilla_use_tree_memtable(struct rocksdb_options_t *options);
+
+/// Makes a flush request return at once. With the C API's `wait = 0` it can still wait for a compaction.
+void flotilla_flush_without_waiting(struct rocksdb_flushoptions_t *options);
 
 /// The version of the loaded RocksDB library, such as "7.8.3". RocksDB's C API does not expose it.
 const char *flotilla_rocksdb_version(void);
