@@ -59,6 +59,19 @@ def redis_standalone_databases(engine):
         equal(cluster.run("kv", "scan", "--keys-only").split(), [b"native"])
 
 
+@check(["lmdb"])
+def redis_info_estimates_a_large_standalone_database(engine):
+    import redis
+
+    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster:
+        clients = [redis.Redis(port=node.resp_port) for node in cluster.nodes if node.gid]
+        for batch in range(30):
+            clients[0].mset({f"k{batch}:{number}": "" for number in range(1000)})
+        for client in clients:
+            # INFO gives up counting after a second, which a busy machine can exceed.
+            wait_for("an estimate", lambda client=client: 25_000 < client.info()["db0"]["keys"] < 35_000, 30)
+
+
 @check(["rocksdb"])
 def redis_proxy_counts_and_flushes_all_groups(engine):
     with Cluster(engine, replicas=1, controllers=1, resp=["--resp-proxy", "--resp-flush"]).up() as cluster:

@@ -18,15 +18,17 @@ extension RedisDesk {
         return count
     }
 
-    /// The key counts of the standalone databases. An unavailable one counts as empty.
-    func databaseSizes() async -> [UInt64] {
+    /// The key counts of the standalone databases. Large ones are estimated, and an unavailable one counts as empty.
+    func databaseSizes(own: () async throws -> NodeStatus) async -> [UInt64] {
         let caller: Caller = Caller(.node, origin: .unknown, timeoutNanoseconds: Self.infoTimeoutNanoseconds)
         let tasks: [Task<UInt64, any Error>] = RedisDatabase.standalone.map { database in
             Task { try await count(in: database, caller, limit: Self.infoKeysMax) }
         }
         var sizes: [UInt64] = []
         for task in tasks { sizes.append((try? await task.value) ?? 0) }
-        return sizes
+        guard sizes.contains(Self.infoKeysMax), let map = group.map, let status = try? await own() else { return sizes }
+        return RedisDatabase.estimateSizes(
+            counted: sizes, limit: Self.infoKeysMax, shardKeys: await directory.shardKeys(in: map, own: status))
     }
 
     /// Makes one pass over the keys, so keys that are written meanwhile may remain.

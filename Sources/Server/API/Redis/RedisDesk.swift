@@ -260,7 +260,7 @@ final class RedisDesk: Sendable {
         // Clients begin with this question, also while a group has no leader.
         if NodeInfo.includes("keyspace", in: sections), try access.authorizer.rights(of: caller.principal).has(.monitor)
         {
-            info.keys = isStandalone ? await databaseSizes() : [(try? await keys()) ?? 0]
+            info.keys = isStandalone ? await databaseSizes(own: status) : [(try? await keys()) ?? 0]
         }
         info.isProxied = isProxy
         return info

@@ -101,6 +101,14 @@ final class RedisDirectory: Sendable {
         return keys
     }
 
+    /// The key count of each shard as its leader reports it, or 0 without a leader.
+    func shardKeys(in map: ShardMap, own: NodeStatus) async -> [UInt64] {
+        let statuses: [NodeStatus] = Array(await askAll(map, own: own, isBrief: false).values)
+        return map.shardIDs.map { shard in
+            Self.leader(of: map[shard].gid, among: statuses)?.shards.first { $0.shard == shard }?.keys ?? 0
+        }
+    }
+
     /// One that was cut off may still believe that it leads.
     private static func leader(of gid: GroupID, among nodes: some Sequence<NodeStatus>) -> NodeStatus? {
         nodes.filter { $0.gid == gid && $0.role == .leader }.max { $0.term < $1.term }

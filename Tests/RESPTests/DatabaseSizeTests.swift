@@ -1,0 +1,13 @@
+import FlotillaRESP
+import Testing
+
+@Suite struct DatabaseSizeTests {
+    @Test func cappedDatabasesShareTheUncountedKeysOfTheirShard() {
+        #expect(RedisDatabase.estimateSizes(counted: [10, 3, 0], limit: 10, shardKeys: [103]) == [100, 3, 0])
+        #expect(RedisDatabase.estimateSizes(counted: [10, 3, 10], limit: 10, shardKeys: [103]) == [50, 3, 50])
+    }
+
+    @Test(arguments: [[], [0], [12]] as [[UInt64]]) func anEstimateIsNeverBelowTheCount(shardKeys: [UInt64]) {
+        #expect(RedisDatabase.estimateSizes(counted: [10, 3], limit: 10, shardKeys: shardKeys) == [10, 3])
+    }
+}
