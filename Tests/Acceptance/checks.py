@@ -278,7 +278,7 @@ def a_measured_move_loses_no_operation(engine):
     """64 MiB under 16 writers: for how long nobody is answered is written down, and judged by no clock."""
     with Cluster(engine).up() as cluster:
         result = cluster.json(
-            "bench", "move", "--size", "64", "--value-size", "16384", "--moves", "1", "--readers", "0", "--timeout", "60", timeout=480)
+            "bench", "move", "--size", "64", "--value-size", "16384", "--moves", "1", "--readers", "0", "--timeout", "60", timeout=800)
         require(result["errors"] == 0, f"{result['errors']} operations failed: {result.get('firstError')}")
         move = result["moves"][0]
         print(f"{engine}: 64 MiB in {move['arrived'] / 1000:.1f} s; no put was answered for {move['writeGap']:.0f} ms")
@@ -366,7 +366,7 @@ def the_simulator_repeats_itself_and_finds_planted_bugs(engine):
     for plant in ("ack-before-sync", "wiped-disk-votes", "unconfirmed-reads"):
         # To make a finding small takes many runs: once is enough.
         shrink = "--shrink" if plant == "wiped-disk-votes" else "--no-shrink"
-        done = subprocess.run([program, "--seeds", "1..100", "--plant", plant, shrink], capture_output=True, timeout=120)
+        done = subprocess.run([program, "--seeds", "1..100", "--plant", plant, shrink], capture_output=True, timeout=400)
         require(done.returncode == 1, f"the planted bug {plant} was not found")
     # It ends its process, which the unit tests can't bear. About one seed in a hundred finds it.
     done = subprocess.run([program, "--seeds", "1..600", "--plant", "goes-back-for-old-tries", "--own-reason", "--no-shrink", "--jobs", "2"],

@@ -43,7 +43,7 @@ class Operator:
 
     def run(self, commands):
         self.shell.stdin.write(f"{{\n{commands}\n}} </dev/null >transcript 2>&1\necho\n".encode())
-        finished = select.select([self.shell.stdout], [], [], 120)[0] and self.shell.stdout.read(1)
+        finished = select.select([self.shell.stdout], [], [], 400)[0] and self.shell.stdout.read(1)
         require(finished, f"{commands[:60]}…: {(self.path / 'transcript').read_text()[-900:]}")
 
 

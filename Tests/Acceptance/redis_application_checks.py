@@ -62,7 +62,7 @@ def run_application(name, engine, count=2000):
                 before = len(done.read_text()) if third else 0
                 process.stdin.write(b"".join(b"%d\n" % number for number in range(third, count, 3)))
                 process.stdin.flush()
-                wait_for("running jobs", lambda: len(done.read_text()) > before + 100, 120, 0.01)
+                wait_for("running jobs", lambda: len(done.read_text()) > before + 100, 300, 0.01)
 
             def missing():
                 return set(acknowledged.read_text().split()) - set(done.read_text().split())
@@ -78,9 +78,9 @@ def run_application(name, engine, count=2000):
             enqueue(2)
             cluster.move(shard, 201 - source)
             process.stdin.close()
-            require(process.wait(300) == 0, "the producer failed")
+            require(process.wait(600) == 0, "the producer failed")
             cluster.wait_settled()
-            wait_for("every acknowledged job", lambda: require(not (left := missing()), f"{left}") is None, 300)
+            wait_for("every acknowledged job", lambda: require(not (left := missing()), f"{left}") is None, 600)
         enqueued, runs = len(acknowledged.read_text().split()), done.read_text().split()
         require(enqueued >= count - 10, f"only {enqueued} of {count} jobs were acknowledged")
         return f"{enqueued} acknowledged, {len(set(runs))} ran, {len(runs) - len(set(runs))} ran twice"

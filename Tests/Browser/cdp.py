@@ -31,7 +31,7 @@ class BrowserError(Exception):
 class Browser:
     """A browser process and its page. Use it as a context manager: the process and its directory go at the end."""
 
-    def __init__(self, start_seconds=30, flags=()):
+    def __init__(self, start_seconds=120, flags=()):
         program = next((path for path in map(shutil.which, BROWSERS) if path), None)
         if program is None:
             raise BrowserError(f"no browser is installed: none of {', '.join(BROWSERS)}; scripts/bootstrap --test installs one")

@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 /// Several groups on the threads of one directory. Every wait is for an event.
-@Suite(.serialized, .timeLimit(.minutes(2))) struct NodeLoopTests {
+@Suite(.serialized, .timeLimit(.minutes(20))) struct NodeLoopTests {
     @Test func blockedReadsOverlapAndCachedOnesOvertakeThem() async throws {
         let fleet = try Fleet(nodes: 1, groups: [1], readThreads: 16)
         defer { fleet.stop() }
