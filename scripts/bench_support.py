@@ -1,6 +1,7 @@
 """Shared by the benchmark scripts: options, the load generator, process counters, tables and plots."""
 
 import argparse
+import contextlib
 import html
 import json
 import os
@@ -75,6 +76,15 @@ def wait_until_idle(pids: list[int], seconds: float = 30) -> None:
             return
 
 
+def warm_page_cache(directory: str) -> None:
+    """Reads all files below a directory. A virtual machine can evict idle pages even while memory is free."""
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError), open(Path(parent, name), "rb", buffering=0) as file:
+                while file.read(1 << 20):
+                    pass
+
+
 def plot(groups: dict[str, dict[str, float]]) -> str:
     """An SVG bar chart of operations per second."""
     parts: list[str] = ['<text x="10" y="20">Operations per second; each workload has its own scale</text>']
@@ -102,6 +112,12 @@ class Table:
         self.caption: str = caption
         self.cells: dict[str, dict[str, str]] = {}
         self.bars: dict[str, dict[str, float]] = {}
+
+    def load_published(self) -> None:
+        """Starts from the published table if it has the same caption, so that a run can replace single columns."""
+        text: str = PAGE.read_text().partition(f"<!-- {self.name} -->\n{self.caption}\n\n")[2].partition("\n\n")[0]
+        rows: list[list[str]] = [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()]
+        self.cells = {name: dict(zip(rows[0][1:], cells, strict=True)) for name, *cells in rows[2:]}
 
     def set(self, row: str, column: str, text: str, bar: float | None = None) -> None:
         print(f"{row} | {column} | {text}", flush=True)
