@@ -245,6 +245,21 @@ extension MoveDriverTests {
         #expect(bench.driver.running.isEmpty)
     }
 
+    @Test(arguments: [false, true]) func statusReportsAMigrationBetweenAttempts(losesLeadership: Bool) throws {
+        var bench = Bench(Self.leader())
+        try bench.give(Self.map())
+        try bench.answer(.leader(nil), where: isLeader)
+        try bench.answer(.failed(.init("no"))) { $0 == .decision(shard) }
+        #expect(bench.driver.running.isEmpty)
+        #expect(bench.driver.arrivals(now: bench.now).map(\.step) == [.copying])
+        if losesLeadership {
+            bench.driver.observe(MoveDriver.Standing(id: ReplicaID(1)))
+        } else {
+            try bench.give(Self.map(8, moves: 0))
+        }
+        #expect(bench.driver.arrivals(now: bench.now).isEmpty)
+    }
+
     @Test func onlySoManyShardsComeFromOneSourceAtOnceAndAFailureGivesItsPlaceAway() throws {
         var bench = Bench(Self.leader())
         try bench.give(Self.map(moves: 6))

@@ -79,7 +79,8 @@ groups:
           summary: "{{ $labels.instance }} found a damaged replica"
           description: Run flotilla group check, and check that replica's disk.
       - alert: FlotillaMigrationSlow
-        expr: flotilla_move_step == 1
+        # A retry passes through earlier steps, which must not restart the hour.
+        expr: max_over_time(flotilla_move_step[5m]) == 1
         for: 1h
         labels: {severity: warning}
         annotations:

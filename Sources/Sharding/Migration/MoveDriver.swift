@@ -62,6 +62,8 @@ public struct MoveDriver: Sendable {
     /// Than when the moves were last woken: one may wait for somebody who has gone.
     private var hasOtherMembers = false
     private var tries = MoveTries()
+    /// The last failed attempt of each migration. Status reports it until the next one starts.
+    private var failedMoves: [ShardEpoch: ShardMove] = [:]
     /// The log has said in this term which moves earlier leaders have begun.
     private var hasInherited = false
     private var endings: MoveEndings
@@ -188,11 +190,11 @@ public struct MoveDriver: Sendable {
     /// Moves that are under way here.
     public var running: Set<ShardEpoch> { Set(moves.keys) }
 
-    /// The same, for people.
+    /// The migrations that are running or wait for a retry, for status and metrics.
     public func arrivals(now: Milliseconds) -> [NodeStatus.Arrival] {
-        moves.sorted { $0.key.shard < $1.key.shard }.map { shard, running in
-            let move = running.move
-            return NodeStatus.Arrival(
+        let reported: [ShardEpoch: ShardMove] = moves.mapValues(\.move).merging(failedMoves) { running, _ in running }
+        return reported.sorted { $0.key.shard < $1.key.shard }.map { shard, move in
+            NodeStatus.Arrival(
                 shard: shard.shard, epoch: shard.epoch, from: move.from, step: move.step, behindBytes: move.bytesLeft,
                 sinceMs: now - min(now, move.times.began))
         }
@@ -226,7 +228,9 @@ public struct MoveDriver: Sendable {
         map = next
         endings.hear(next, after: homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }, now: now)
         homeward = next.moves.filter { $0.move.to == own }
-        tries.keep(Set(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) }))
+        let incoming: Set<ShardEpoch> = Set(homeward.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) })
+        tries.keep(incoming)
+        failedMoves = failedMoves.filter { incoming.contains($0.key) }
         effects.map = next
         // What was read before the map came isn't judged by it.
         asked = asked.filter { $0.value.owner != .records }
@@ -240,6 +244,7 @@ public struct MoveDriver: Sendable {
     private mutating func forgetLeadership() {
         cutShort += moves.values.map(\.move)
         moves = [:]
+        failedMoves = [:]
         hasInherited = false
         records = nil
         recordsAt = 0
@@ -498,6 +503,7 @@ public struct MoveDriver: Sendable {
         case .done(let hashes):
             if let hashes { effects.notes.append(.arrived(shard, from: move.from, hashes, move.times)) }
             moves[shard] = nil
+            failedMoves[shard] = nil
             tries.succeeded(shard, now: now)
         case .yields:
             moves[shard] = nil
@@ -506,6 +512,7 @@ public struct MoveDriver: Sendable {
             effects.notes.append(.waits(shard, from: move.from, failure))
             // Its place goes to another one meanwhile.
             moves[shard] = nil
+            if map?.row(shard.shard)?.move?.epoch == shard.epoch { failedMoves[shard] = move }
             tries.failed(move, failure, patience: patience, now: now)
         }
     }
