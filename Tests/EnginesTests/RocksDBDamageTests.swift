@@ -83,6 +83,27 @@
             }
         }
 
+        @Test func tornSequenceNumberOfAnUnsyncedBatchIsIgnored() throws {
+            try withTemporaryDirectory { directory in
+                let engine = try RocksDBEngine(path: directory)
+                try engine.createFamily(family)
+                try put(1, into: engine)
+                try engine.close()
+                let log = try #require(files(".log", in: directory).last)
+                // A record whose header reached the disk without its payload, then the start of another.
+                let header: [UInt8] = [1, 2, 3, 4, 20, 0, 1]
+                var bytes = try Data(contentsOf: log)
+                bytes.append(contentsOf: header + [UInt8](repeating: 0, count: 20) + header)
+                try bytes.write(to: log)
+                try Data().write(to: URL(filePath: "\(directory)/000099.log"))
+                for readOnly in [true, false] {
+                    let reopened = try RocksDBEngine(path: directory, readOnly: readOnly)
+                    #expect(try count(reopened) == 20)
+                    try reopened.close()
+                }
+            }
+        }
+
         enum Damage: CaseIterable { case missing, empty, halved, zeroed, longerRecord }
 
         @Test(arguments: Damage.allCases, 0..<3)

@@ -202,7 +202,7 @@
                 guard at + headerBytes <= bytes.count else { return false }
                 let next = at + headerBytes + (Int(bytes[at + 4]) | Int(bytes[at + 5]) << 8)
                 guard (full...last).contains(bytes[at + 6]), next <= at + left, next <= bytes.count,
-                    isWhole(bytes[at..<next])
+                    bytes[at..<next].withUnsafeBytes(hasValidChecksum)
                 else { return false }
                 at = next
             }
@@ -219,7 +219,8 @@
                     let type = bytes[at + 6]
                     let next = at + headerBytes + length
                     // After a damaged record nothing in its block can be trusted to begin where it seems to.
-                    guard (full...last).contains(type), next <= end, isWhole(bytes[at..<next]) else { break }
+                    guard (full...last).contains(type), next <= end, bytes[at..<next].withUnsafeBytes(hasValidChecksum)
+                    else { break }
                     if type == full || type == first, let mark = mark(bytes[(at + headerBytes)..<next]) {
                         synced = max(synced, mark)
                     }
@@ -230,11 +231,11 @@
         }
 
         /// The checksum covers type and payload, and is masked so that a checksum of checksums is none.
-        private static func isWhole(_ record: ArraySlice<UInt8>) -> Bool {
-            let stored = record.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
+        static func hasValidChecksum(_ record: UnsafeRawBufferPointer) -> Bool {
+            let stored: UInt32 = UInt32(littleEndian: record.loadUnaligned(as: UInt32.self))
             let rotated = stored &- 0xa282_ead8
             let crc = (rotated >> 17) | (rotated << 15)
-            return record.dropFirst(6).withUnsafeBytes { crc32c($0) } == crc
+            return crc32c(UnsafeRawBufferPointer(rebasing: record[6...])) == crc
         }
 
         private static func mark(_ batch: ArraySlice<UInt8>) -> UInt64? {

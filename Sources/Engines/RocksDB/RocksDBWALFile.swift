@@ -1,5 +1,5 @@
 #if RocksDB
-    /// A summary of one WAL file, for the checks that RocksDB omits. RocksDB itself verifies the record checksums.
+    /// A summary of one WAL file, for the checks that RocksDB omits. It ends at the first damaged record.
     ///
     /// `RocksLog` describes the record format, and `RocksDBBatch` the batch format.
     struct RocksDBWALFile {
@@ -64,7 +64,9 @@
                     continue
                 }
                 let end: Int = start + (Int(bytes[offset + 4]) | Int(bytes[offset + 5]) << 8)
-                guard let type = RecordType(rawValue: bytes[offset + 6]), end <= min(blockEnd, bytes.count) else {
+                guard let type = RecordType(rawValue: bytes[offset + 6]), end <= min(blockEnd, bytes.count),
+                    RocksLog.hasValidChecksum(UnsafeRawBufferPointer(rebasing: bytes[offset..<end]))
+                else {
                     break
                 }
                 batch.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
