@@ -29,7 +29,7 @@ class GaplessLog final : public rocksdb::FSSequentialFileOwnerWrapper {
     GaplessLog(std::unique_ptr<rocksdb::FSSequentialFile> file, uint64_t hole)
         : FSSequentialFileOwnerWrapper(std::move(file)), hole(hole) {}
 
-    // The place of the first header of zeros, if anything but zeros comes behind it. Reads the file to its end.
+    // The offset of the first header that has an unexpected type, or that is zero and is followed by data.
     static rocksdb::IOStatus findHole(rocksdb::FSSequentialFile &file, std::optional<uint64_t> &hole) {
         std::vector<char> scratch(blockBytes);
         std::optional<uint64_t> unused;
@@ -41,6 +41,11 @@ class GaplessLog final : public rocksdb::FSSequentialFileOwnerWrapper {
             size_t at = 0;
             while (!unused && at + headerBytes <= block.size()) {
                 size_t length = bytes[at + 4] | size_t(bytes[at + 5]) << 8;
+                // RocksDB 11 loops forever if damage turns the type into that of a recycled WAL file.
+                if (bytes[at + 6] > recordTypeMax) {
+                    hole = start + at;
+                    return status;
+                }
                 if (length == 0 && bytes[at + 6] == 0) {
                     unused = start + at;
                 } else {
@@ -57,6 +62,8 @@ class GaplessLog final : public rocksdb::FSSequentialFileOwnerWrapper {
     rocksdb::IOStatus Read(
         size_t count, const rocksdb::IOOptions &options, rocksdb::Slice *result, char *scratch,
         rocksdb::IODebugContext *context) override {
+        // Replay stops at the hole, so RocksDB need not parse any damage after it.
+        count = std::min<uint64_t>(count, hole + headerBytes - std::min(place, hole + headerBytes));
         auto status = target()->Read(count, options, result, scratch, context);
         if (!status.ok()) return status;
         // An empty record with a checksum that is not its own.
@@ -76,6 +83,7 @@ class GaplessLog final : public rocksdb::FSSequentialFileOwnerWrapper {
   private:
     static constexpr size_t blockBytes = 32 << 10;
     static constexpr size_t headerBytes = 7;
+    static constexpr uint8_t recordTypeMax = 4;
 
     const uint64_t hole;
     uint64_t place = 0;
