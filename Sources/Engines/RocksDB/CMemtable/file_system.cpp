@@ -1,4 +1,4 @@
-// Wraps RocksDB's file system. Every version detects holes in the WAL; only 7.8 omits the OPTIONS file.
+// Wraps RocksDB's file system. Every version prevents and detects holes in the WAL; only 7.8 omits the OPTIONS file.
 #include "file_system.h"
 
 #if __has_include(<rocksdb/version.h>)
@@ -6,6 +6,13 @@
 
 #include <rocksdb/file_system.h>
 #include <rocksdb/options.h>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
 
 #include "log_file.h"
 
@@ -29,7 +36,8 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
         if (IS_TUNED_VERSION && path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
             return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
         }
-        auto status = FileSystemWrapper::NewWritableFile(path, options, file, context);
+        auto status = isLog(path) ? syncNewestLog(path.substr(0, path.rfind('/') + 1)) : rocksdb::IOStatus::OK();
+        if (status.ok()) status = FileSystemWrapper::NewWritableFile(path, options, file, context);
         if (status.ok() && isLog(path)) *file = std::make_unique<flotilla::BoundedPreallocation>(std::move(*file));
         return status;
     }
@@ -52,6 +60,28 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
     }
 
   private:
+    // RocksDB writes to a new WAL file before it syncs the previous one. A power failure could then keep a later batch without an
+    // earlier one. Writes are blocked while RocksDB creates the file, so this sync covers all earlier batches.
+    rocksdb::IOStatus syncNewestLog(const std::string &directory) {
+        std::vector<std::string> names;
+        auto status = GetChildren(directory, rocksdb::IOOptions(), &names, nullptr);
+        std::string path;
+        uint64_t newest = 0;
+        for (const auto &name : names) {
+            char *suffix = nullptr;
+            uint64_t number = std::strtoull(name.c_str(), &suffix, 10);
+            if (number <= newest || std::strcmp(suffix, ".log") != 0) continue;
+            newest = number;
+            path = directory + name;
+        }
+        if (!status.ok() || path.empty()) return status;
+        int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
+        int error = descriptor < 0 || fdatasync(descriptor) != 0 ? errno : 0;
+        if (descriptor >= 0) close(descriptor);
+        if (error == ENOSPC) return rocksdb::IOStatus::NoSpace("syncing " + path, std::strerror(error));
+        return error == 0 ? status : rocksdb::IOStatus::IOError("syncing " + path, std::strerror(error));
+    }
+
     const flotilla_file_remover remove;
 };
 

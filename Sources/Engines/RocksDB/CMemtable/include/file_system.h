@@ -12,7 +12,7 @@ struct rocksdb_options_t;
 /// False: the file is still there. RocksDB then tries itself, and has the error.
 typedef bool (*flotilla_file_remover)(const char *path);
 
-/// Makes RocksDB report holes in its WAL and delete files through `remove`, which must be the same in every call.
+/// Makes RocksDB prevent and report WAL holes, and delete files through `remove`, which must be the same in every call.
 void flotilla_use_file_system(struct rocksdb_options_t *options, flotilla_file_remover remove);
 
 /// Whether this RocksDB version gets the tree memtable and writes no OPTIONS file.
