@@ -62,7 +62,7 @@ public struct MoveDriver: Sendable {
     /// Than when the moves were last woken: one may wait for somebody who has gone.
     private var hasOtherMembers = false
     private var tries = MoveTries()
-    /// The last failed attempt of each migration. Status reports it until the next one starts.
+    /// The last failed attempt of each migration. Status reports it while no attempt is running.
     private var failedMoves: [ShardEpoch: ShardMove] = [:]
     /// The log has said in this term which moves earlier leaders have begun.
     private var hasInherited = false
@@ -190,7 +190,7 @@ public struct MoveDriver: Sendable {
     /// Moves that are under way here.
     public var running: Set<ShardEpoch> { Set(moves.keys) }
 
-    /// The migrations that are running or wait for a retry, for status and metrics.
+    /// The migrations that are running or waiting for a retry, for status and metrics.
     public func arrivals(now: Milliseconds) -> [NodeStatus.Arrival] {
         let reported: [ShardEpoch: ShardMove] = moves.mapValues(\.move).merging(failedMoves) { running, _ in running }
         return reported.sorted { $0.key.shard < $1.key.shard }.map { shard, move in
