@@ -104,7 +104,53 @@
             }
         }
 
-        enum Damage: CaseIterable { case missing, empty, halved, zeroed, longerRecord }
+        enum Damage: CaseIterable { case missing, empty, halved, zeroed, longerRecord, flippedBit }
+
+        private func expectRefusal(of damage: Damage, to log: URL, in directory: String) throws {
+            var bytes: Data = try Data(contentsOf: log)
+            switch damage {
+            case .missing, .empty: bytes = Data()
+            case .halved: bytes = bytes.prefix(bytes.count / 2)
+            case .zeroed: bytes = Data(count: bytes.count)
+            case .longerRecord: bytes[5] ^= 0x20
+            case .flippedBit: bytes[100] ^= 1
+            }
+            try bytes.write(to: log)
+            if damage == .missing { try FileManager.default.removeItem(at: log) }
+            let before: [String: Data] = try fileContents(of: directory)
+            for readOnly in [true, false] {
+                #expect(throws: EngineError.self) { try RocksDBEngine(path: directory, readOnly: readOnly) }
+            }
+            #expect(try fileContents(of: directory) == before)
+        }
+
+        enum NewTable: CaseIterable { case ingested, flushed }
+
+        /// The table raises the sequence number in the MANIFEST, regardless of the WAL's content.
+        @Test(arguments: Damage.allCases, NewTable.allCases)
+        func newerTableDoesNotHideWALDamage(damage: Damage, table: NewTable) throws {
+            try withTemporaryDirectory { directory in
+                let engine = try RocksDBEngine(path: directory)
+                try engine.createFamily(family)
+                try put(1, into: engine)
+                if table == .ingested {
+                    try withTemporaryDirectory { staging in
+                        let snapshot = try engine.snapshot()
+                        defer { snapshot.close() }
+                        let manifest = try engine.export(
+                            family, from: snapshot, format: ChunkFormat.rocksdb, to: staging)
+                        try engine.createFamily(FamilyID(10))
+                        try engine.ingest(manifest, from: staging, into: FamilyID(10))
+                    }
+                } else {
+                    try KnownContent.startWALFile(engine)
+                    // Lets the background flush finish. The damage must be refused either way.
+                    usleep(100_000)
+                }
+                try engine.close()
+                try expectRefusal(of: damage, to: #require(files(".log", in: directory).first), in: directory)
+            }
+        }
 
         @Test(arguments: Damage.allCases, 0..<3)
         func damagedWALFileIsRefusedWithoutChanges(damage: Damage, index: Int) throws {
@@ -118,20 +164,7 @@
                 try engine.close()
                 let logs: [URL] = files(".log", in: directory)
                 try #require(logs.count == 3)
-                var bytes: Data = try Data(contentsOf: logs[index])
-                switch damage {
-                case .missing, .empty: bytes = Data()
-                case .halved: bytes = bytes.prefix(bytes.count / 2)
-                case .zeroed: bytes = Data(count: bytes.count)
-                case .longerRecord: bytes[5] ^= 0x20
-                }
-                try bytes.write(to: logs[index])
-                if damage == .missing { try FileManager.default.removeItem(at: logs[index]) }
-                let before: [String: Data] = try fileContents(of: directory)
-                for readOnly in [true, false] {
-                    #expect(throws: EngineError.self) { try RocksDBEngine(path: directory, readOnly: readOnly) }
-                }
-                #expect(try fileContents(of: directory) == before)
+                try expectRefusal(of: damage, to: logs[index], in: directory)
             }
         }
     }

@@ -8,7 +8,7 @@
         private struct State {
             var database: RocksDatabase?
             var families: FamilyMap<RocksFamily> = FamilyMap()
-            /// The column family that RocksDB insists on. Holds a row for the last drop (`cover`).
+            /// The column family that RocksDB insists on. Holds a row for the last drop or ingest (`cover`).
             var always: RocksFamily?
             var poison: String?
         }
@@ -159,7 +159,7 @@
                 try space.withLock { (space) throws(EngineError) in
                     try space.check(Self.dropped.utf8.count, isRare: true)
                 }
-                try rocksCall("\(path): before a drop") {
+                try rocksCall("\(path): writing the sequence marker") {
                     rocksdb_put_cf(
                         database.raw, synced.value, always.raw, Self.dropped, Self.dropped.utf8.count, "", 0, $0)
                 }
@@ -331,6 +331,7 @@
             defer { rocksdb_ingestexternalfileoptions_destroy(options) }
             rocksdb_ingestexternalfileoptions_set_move_files(options, 1)
             try writer.withTurn { () throws(EngineError) in
+                let before: UInt64 = rocksdb_get_latest_sequence_number(database.raw)
                 do throws(EngineError) {
                     try rocksCall("\(path): loading \(paths[0])") {
                         rocksdb_ingest_external_file_cf(database.raw, handle.raw, copies, copies.count, options, $0)
@@ -340,6 +341,8 @@
                     if case .io(let place, _) = error { throw .corruption(place: place) }
                     throw error
                 }
+                // Recovery compares the synced position with the WAL, so that position must be a WAL record's.
+                if rocksdb_get_latest_sequence_number(database.raw) != before { _ = try cover(database) }
             }
         }
 

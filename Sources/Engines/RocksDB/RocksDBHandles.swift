@@ -187,7 +187,10 @@
             rocksdb_options_set_info_log_level(options, 2)
             // What flushes and compactions write goes out evenly: a log that is synced meanwhile would wait for all of it.
             rocksdb_options_set_bytes_per_sync(options, 1 << 20)
-            if readOnly { flotilla_discard_info_log(options) }
+            if readOnly {
+                flotilla_discard_info_log(options)
+                flotilla_observe_wal_replay(options)
+            }
             flotilla_track_wal_files(options)
             // The output of a flush or compaction that a drop cuts off is only found by looking for it.
             rocksdb_options_set_delete_obsolete_files_period_micros(options, leftoverScanMicroseconds)

@@ -1,5 +1,6 @@
 #if RocksDB
     internal import Bytes
+    internal import FlotillaCMemtable
     internal import FlotillaCRocksDB
     internal import Glibc
 
@@ -62,8 +63,11 @@
             guard reached >= synced else { throw lost(path, reached, synced, cause) }
             var oldest: UInt64 = 0
             _ = rocksdb_property_int(opened.database.raw, "rocksdb.min-log-number-to-keep", &oldest)
+            let starts: flotilla_replay_starts = flotilla_last_replay_starts()
+            // A recovery that flushes nothing keeps its WAL files, even torn ones. RocksDB does not replay them again.
+            oldest = max(oldest, starts.lowest)
             let files: [RocksDBWALFile] = try RocksDBWALFile.all(in: path, from: oldest)
-            if let hole = RocksDBWALFile.firstHole(in: files, synced: synced),
+            if let hole = RocksDBWALFile.firstHole(in: files, synced: synced, syncedBelow: starts.highest),
                 hole.wasSynced || recovery == .tolerateTail
             {
                 throw hole.error

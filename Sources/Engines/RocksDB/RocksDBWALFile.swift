@@ -1,5 +1,5 @@
 #if RocksDB
-    /// A summary of one WAL file, for the checks that RocksDB omits. It ends at the first damaged record.
+    /// A summary of one WAL file, for the checks that RocksDB omits. Parsing stops at the first damaged record.
     ///
     /// `RocksLog` describes the record format, and `RocksDBBatch` the batch format.
     struct RocksDBWALFile {
@@ -12,6 +12,7 @@
         private enum RecordType: UInt8 { case full = 1, first, middle, last }
 
         private let path: String
+        private let number: UInt64
         /// The sequence number of the first complete batch, and the one that follows the last.
         private var sequences: (first: UInt64, next: UInt64)?
         /// The complete batches are followed by something other than padding.
@@ -26,15 +27,19 @@
             }
             var files: [RocksDBWALFile] = []
             for (number, name) in numbered.sorted(by: <) where number >= oldest {
-                files.append(try RocksDBWALFile(path: "\(directory)/\(name)"))
+                files.append(try RocksDBWALFile(path: "\(directory)/\(name)", number: number))
             }
             return files
         }
 
         /// RocksDB tolerates a torn tail in every file and continues with the next, which leaves a hole in the history.
         ///
-        /// - Returns: the first such hole, and whether it provably includes a write at or below `synced`.
-        static func firstHole(in files: [RocksDBWALFile], synced: UInt64) -> (error: EngineError, wasSynced: Bool)? {
+        /// Writes up to sequence number `synced` are known to be synced, as are whole files numbered below `syncedBelow`.
+        ///
+        /// - Returns: the first such hole, and whether it provably includes a synced write.
+        static func firstHole(in files: [RocksDBWALFile], synced: UInt64, syncedBelow: UInt64) -> (
+            error: EngineError, wasSynced: Bool
+        )? {
             for (index, file) in files.enumerated().dropLast() {
                 let resumed: UInt64? = files[(index + 1)...].lazy.compactMap { $0.sequences?.first }.first
                 let lost: UInt64 = file.sequences?.next ?? resumed ?? .max
@@ -42,13 +47,13 @@
                 guard file.isTorn || gap > ingestGapMax else { continue }
                 let problem: String =
                     file.isTorn ? "truncated or damaged" : "the \(gap) writes after its end are missing"
-                return (.corruption(place: "\(file.path): \(problem)"), lost <= synced)
+                return (.corruption(place: "\(file.path): \(problem)"), lost <= synced || file.number < syncedBelow)
             }
             return nil
         }
 
-        private init(path: String) throws(EngineError) {
-            self.path = path
+        private init(path: String, number: UInt64) throws(EngineError) {
+            (self.path, self.number) = (path, number)
             try readFile(path, limit: 1 << 32).withUnsafeBytes { readRecords($0) }
         }
 
