@@ -72,7 +72,9 @@ private func turnOver(
         let snapshot = try engine.snapshot()
         let manifest = try engine.export(
             NumberedBatches.families[0], from: snapshot, format: engine.capabilities.formats[0], to: staging)
-        snapshot.close()
+        // RocksDB gives an ingest a sequence number only while a snapshot is open.
+        defer { snapshot.close() }
+        if engine.kind != .rocksdb || passing.rawValue % 2 == 0 { snapshot.close() }
         try engine.createFamily(loaded)
         try engine.ingest(manifest, from: staging, into: loaded)
         say("loaded \(number - 1) \(loaded.rawValue)")

@@ -107,7 +107,8 @@ public struct PowerCutCampaign: Sendable {
         return report
     }
 
-    private func record(in place: String, seed: UInt64, verb: String = "record") throws -> RecordedTrace {
+    /// Runs a writer in `place`/lived and returns its file operations.
+    public func record(in place: String, seed: UInt64, verb: String = "record") throws -> RecordedTrace {
         let outcome = try ChildProgram.run(
             [verb, kind.rawValue, "\(place)/lived", "\(seed)", "\(batches)"],
             environment: [
@@ -120,7 +121,7 @@ public struct PowerCutCampaign: Sendable {
         return try RecordedTrace(contentsOf: "\(place)/trace")
     }
 
-    /// Places to cut at: half of them anywhere, half near the calls that decide something.
+    /// Chooses cuts after WAL writes, near syncs and directory changes, and anywhere, in equal shares.
     private func cuts(_ trace: RecordedTrace, count: Int, using random: inout SeededRandom) -> [Int] {
         let deciding = trace.calls.indices.filter {
             switch trace.calls[$0] {
@@ -128,7 +129,16 @@ public struct PowerCutCampaign: Sendable {
             default: false
             }
         }
+        // Grouped by file, so that a short WAL file is torn as often as a long one.
+        var walWrites: [String: [Int]] = [:]
+        for (index, name) in trace.fileNames.enumerated() where name.hasSuffix(".log") || name.hasSuffix("-wal") {
+            if case .write = trace.calls[index] { walWrites[name, default: []].append(index) }
+        }
+        let walFiles = walWrites.sorted { $0.key < $1.key }.map(\.value)
         return (0..<count).map { _ in
+            if random.chance(33), let write = walFiles.randomElement(using: &random)?.randomElement(using: &random) {
+                return write + 1
+            }
             if random.chance(50), let near = deciding.randomElement(using: &random) {
                 return min(trace.calls.count, max(0, near + Int.random(in: -1...2, using: &random)))
             }
@@ -154,10 +164,12 @@ public struct PowerCutCampaign: Sendable {
             let survival = model.survival(using: &random)
             let before = random
             try model.write(survival, to: state, using: &random)
-            if number == chosen {
+            let isCandidate = number >= chosen && next == nil
+            if isCandidate {
+                try? FileManager.default.removeItem(atPath: "\(place)/next")
                 try FileManager.default.copyItem(atPath: state, toPath: "\(place)/next")
-                next = ("\(place)/next", model.promises)
             }
+            let right = report.right
             report.states += 1
             let failures = report.failures.count
             var isTorn = false
@@ -165,6 +177,8 @@ public struct PowerCutCampaign: Sendable {
             try judge(state, seed, model.promises, isTorn: isTorn, &report) {
                 "\(kind), seed \(seed), life \(life), state \(number): cut after call \(cut), \(survival)"
             }
+            // The next writer cannot start from a state that was refused or broken.
+            if isCandidate, report.right > right { next = ("\(place)/next", model.promises) }
             // Threads of the engine may write in another order next time, so the seed alone may not bring it back.
             if report.failures.count > failures, let shelf = ProcessInfo.processInfo.environment["FLOTILLA_KEEP_STATES"]
             {

@@ -73,6 +73,20 @@ public struct RecordedTrace: Sendable {
         self.calls = calls
     }
 
+    /// For each call, the file that it opens, writes or syncs. Other calls have an empty name.
+    public var fileNames: [String] {
+        var names: [Int32: String] = [:]
+        return calls.map { call in
+            switch call {
+            case .open(let descriptor, let name, _):
+                names[descriptor] = name
+                return name
+            case .write(let descriptor, _, _), .sync(let descriptor): return names[descriptor] ?? ""
+            default: return ""
+            }
+        }
+    }
+
     /// The calls before `count`, after which the process was killed, and those of the life after it: one story of one
     /// disk, on which nothing was synced by the end of the first.
     public func killed(after count: Int, then next: RecordedTrace) -> RecordedTrace {
