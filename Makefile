@@ -45,7 +45,7 @@ sim: build
 	@output/flotilla-sim --seeds 1..200
 
 protos:
-	@scripts/generate-protos
+	@scripts/generate protos
 
 format:
 	@find Sources Tests Examples Package.swift -name "*.swift" -not -path "*/Generated/*" -print0 | xargs -0 swift format --in-place

@@ -1,6 +1,6 @@
 // swift-tools-version: 6.2
 //
-// ARCHITECTURE.md describes the modules, and scripts/arrows checks it against this manifest. Modules that are not
+// ARCHITECTURE.md describes the modules, and scripts/lint modules checks it against this manifest. Modules that are not
 // public API have the prefix Flotilla, because module names must be unique across a dependent package's graph.
 //
 // FLOTILLA_CORE=1 leaves out everything that needs gRPC: the engines, Raft, sharding and the
@@ -10,7 +10,7 @@ import PackageDescription
 
 let coreOnly = Context.environment["FLOTILLA_CORE"] == "1"
 
-// Set by scripts/release. SwiftPM caches manifests by their environment, so a commit read from git here would go stale.
+// Set by scripts/lib/swift-build. SwiftPM caches manifests by environment, so a commit read from git would go stale.
 let commit: String = Context.environment["FLOTILLA_COMMIT"] ?? ""
 
 let settings: [SwiftSetting] = [
@@ -148,7 +148,7 @@ var targets: [Target] = [
     ),
 
     // What crashes, power cuts, full disks and damage leave: child programs, a recorder of writes that is
-    // preloaded into them, and the long runs of scripts/durability.
+    // preloaded into them, and the long runs of scripts/check durability.
     .target(
         name: "FlotillaEngineFaults", dependencies: ["Engines"], path: "Tests/EngineFaults", swiftSettings: settings),
     .executableTarget(
@@ -176,7 +176,7 @@ var targets: [Target] = [
         path: "Sources/Network/RESP",
         swiftSettings: settings
     ),
-    // What scripts/fuzz has libFuzzer call.
+    // What scripts/check fuzz has libFuzzer call.
     .target(
         name: "FlotillaRedisFuzz", dependencies: ["FlotillaDataModel", "Keyspace", "FlotillaRESP"], path: "Tests/Fuzz",
         swiftSettings: settings),
@@ -346,7 +346,7 @@ if !coreOnly {
                 "FlotillaTLS", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ], swiftSettings: tests),
-        // Generated protobuf and gRPC code (scripts/generate-protos), committed.
+        // Generated protobuf and gRPC code (scripts/generate protos), committed.
         .target(
             name: "Wire",
             dependencies: [

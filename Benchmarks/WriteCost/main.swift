@@ -10,7 +10,7 @@ import RaftLog
 ///
 ///     write-cost ENGINE [WRITES] [BATCH] [VALUE-BYTES] [SESSIONS]
 ///
-/// Prints one line of JSON. Allocations are counted if scripts/allocation-counter.c is loaded in front of malloc; syncs
+/// Prints one line of JSON. Allocations are counted if scripts/benchmarks/allocation-counter.c is preloaded; syncs
 /// are left out, since they cost time and nothing else.
 struct WriteCost {
     var engine = EngineKind.rocksdb

@@ -25,7 +25,7 @@ def check(engines=ENGINES, alone=None, slow=None, builds=None, waits=False, on_d
     """Registers a check on each of the engines. `alone` says why nothing may run beside it, `slow` why --quick leaves it
     out; of the engines that has the first. `builds` names programs that scripts/build doesn't make; with an empty list the
     check builds for itself, and waits until nobody else does. One that `waits` spends most of its time until something expires.
-    Files are where scripts/scratch says; one that is `on_disk` is about what a real disk does, or does to a node."""
+    Files are where scripts/lib/scratch says; one that is `on_disk` is about what a real disk does, or does to a node."""
     def register(function):
         for engine in engines:
             is_quick = slow is None and engine == engines[0]

@@ -1,6 +1,6 @@
 """Writes and loads fixtures that a real `flotilla` binary produces: node directories and archives.
 
-Run through scripts/make-fixtures. Each fixture has a keys.json with what the writing build returned for every key.
+Run through scripts/generate fixtures. Each fixture has a keys.json with what the writing build returned for every key.
 """
 
 import json

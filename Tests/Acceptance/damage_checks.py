@@ -27,6 +27,6 @@ def missing_current_file_is_refused_without_changes(engine):
 
 @check(engines=["rocksdb", "lmdb", "sqlite"])
 def every_missing_or_truncated_file_gives_all_data_or_a_clear_error(engine: str) -> None:
-    """scripts/damage-sweep adds bit flips and a larger directory."""
+    """scripts/check damage adds bit flips and a larger directory."""
     outcomes = sweep(engine, restarts=1, value_bytes=100, flips=0)
     require(outcomes["refused"] > 0 and outcomes["complete"] > 0, f"{outcomes}")

@@ -98,7 +98,7 @@ def sweep(engine: str, restarts: int, value_bytes: int, flips: int, seed: int = 
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/damage-sweep", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/check damage", description=__doc__)
     parser.add_argument("--engines", default=",".join(MIXED))
     parser.add_argument("--flips", type=int, default=10, help="bit flips per file")
     parser.add_argument("--value-bytes", type=int, default=100_000, help="size of the last 200 values")

@@ -93,10 +93,10 @@ def docs_links_resolve(engine: str) -> None:
 
 @check(["rocksdb"])
 def docs_cli_reference_matches_parser(engine: str) -> None:
-    generated = subprocess.check_output([REPOSITORY / "scripts/cli-reference", PROGRAM])
+    generated = subprocess.check_output([REPOSITORY / "scripts/generate", "cli-reference", PROGRAM])
     require(
         generated == (REPOSITORY / "docs/reference/cli.md").read_bytes(),
-        "the page is outdated; run scripts/cli-reference > docs/reference/cli.md",
+        "the page is outdated; run scripts/generate cli-reference > docs/reference/cli.md",
     )
 
 

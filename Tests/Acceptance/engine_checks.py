@@ -181,7 +181,7 @@ def engine_out_of_space(engine):
 def the_engine_benchmark_runs(engine):
     """Only that it runs: its figures on a loaded machine mean nothing."""
     done = subprocess.run(
-        [os.path.join(ROOT, "scripts", "bench-engines"), "--quick"], capture_output=True, timeout=600,
+        [os.path.join(ROOT, "scripts", "bench"), "engines", "--quick"], capture_output=True, timeout=600,
         stdin=subprocess.DEVNULL)
     require(done.returncode == 0, f"exit {done.returncode}: {done.stderr.decode(errors='replace')[-500:]}")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:
@@ -216,7 +216,7 @@ def a_put_allocates_no_more_than_it_did(engine):
         raise Skipped("counting allocations needs a C compiler")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as path:
         counter = os.path.join(path, "counter.so")
-        source = os.path.join(ROOT, "scripts", "allocation-counter.c")
+        source = os.path.join(ROOT, "scripts", "benchmarks", "allocation-counter.c")
         subprocess.run([compiler, "-O2", "-shared", "-fPIC", "-fno-builtin", "-o", counter, source], check=True)
         done = subprocess.run(
             [built("write-cost"), engine, "20000"], capture_output=True, timeout=120,

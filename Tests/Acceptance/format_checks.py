@@ -78,7 +78,7 @@ def current_formats_have_fixtures(engine: str) -> None:
         archive = format_in(Path(cluster.path, "backup/MANIFEST.json"))
         require((directory >= 5) == (archive >= 2), f"directory format {directory} gave archive format {archive}")
         for name in (f"node-directory-{directory}", f"archive-{archive}-ttl"):
-            require((STORE / name).exists(), f"no fixture {name}; run scripts/make-fixtures --binary output/flotilla")
+            require((STORE / name).exists(), f"no {name}; run scripts/generate fixtures --binary output/flotilla")
 
 
 @check(["lmdb"])

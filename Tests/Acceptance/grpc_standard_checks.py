@@ -27,9 +27,9 @@ def messages(proto):
 @check(["rocksdb"])
 def grpc_standard_descriptors_are_current(engine):
     with tempfile.TemporaryDirectory() as path:
-        subprocess.run([f"{ROOT}/scripts/generate-descriptors", path], check=True)
+        subprocess.run([f"{ROOT}/scripts/generate", "descriptors", path], check=True)
         committed = Path(ROOT, "Sources/Network/Wire/Generated/Descriptors.swift").read_text()
-        require(Path(path, "Descriptors.swift").read_text() == committed, "run scripts/generate-descriptors")
+        require(Path(path, "Descriptors.swift").read_text() == committed, "run scripts/generate descriptors")
 
 
 def check_reflection(channel, version):

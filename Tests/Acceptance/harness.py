@@ -43,7 +43,7 @@ def build(products):
     """Builds what scripts/build doesn't make. The runner does it once, before the checks that are registered with it: two
     builds at once find SwiftPM's database locked."""
     if products:
-        done = subprocess.run([os.path.join(ROOT, "scripts", "release"), *products], capture_output=True, timeout=3000, env=BUILD_ENVIRONMENT)
+        done = subprocess.run([os.path.join(ROOT, "scripts", "lib", "swift-build"), *products], capture_output=True, timeout=3000, env=BUILD_ENVIRONMENT)
         require(done.returncode == 0, f"{', '.join(products)} can't be built: {done.stderr.decode(errors='replace')[-500:]}")
         with open(os.path.join(shared, "built"), "w") as file:
             file.write(done.stdout.decode().strip())

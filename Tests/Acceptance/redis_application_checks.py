@@ -1,4 +1,4 @@
-"""Unchanged Redis applications. CI runs Sidekiq, and scripts/test-applications runs all of them."""
+"""Unchanged Redis applications. CI runs Sidekiq, and scripts/check applications runs all of them."""
 
 import binascii
 import contextlib

@@ -1,4 +1,4 @@
-"""The scenarios of scripts/test-upgrade: release_upgrade.py rolling|full-stop OLD_BINARY"""
+"""The scenarios of scripts/check upgrade: release_upgrade.py rolling|full-stop OLD_BINARY"""
 
 import contextlib
 import shutil

@@ -242,7 +242,7 @@ class Runner:
         before = {number: signal.signal(number, self.stop) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
         prctl(PR_SET_CHILD_SUBREAPER, 1)
         self.shared = tempfile.mkdtemp(prefix="flotilla-accept-")
-        scratch = subprocess.check_output([os.path.join(harness.ROOT, "scripts", "scratch")], text=True).rstrip("\n")
+        scratch = subprocess.check_output([os.path.join(harness.ROOT, "scripts", "lib", "scratch")], text=True).rstrip("\n")
         self.scratch = tempfile.mkdtemp(prefix="flotilla-accept-", dir=scratch)
         self.results = []
         try:

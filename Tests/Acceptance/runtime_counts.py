@@ -2,7 +2,7 @@
 
     runtime_counts.py PROGRAM [ENGINE] [WORK] [CALLERS]
 
-PROGRAM is `flotilla-counted` (scripts/release says where it is); Benchmarks/CRuntimeCounts has the table that is read here.
+PROGRAM is `flotilla-counted` (scripts/lib/swift-build says where it is); Benchmarks/CRuntimeCounts has the table that is read here.
 """
 
 import bisect

@@ -1,4 +1,4 @@
-"""Cluster versions, with this build alone. scripts/test-upgrade runs past releases."""
+"""Cluster versions, with this build alone. scripts/check upgrade runs past releases."""
 
 import signal
 import urllib.error

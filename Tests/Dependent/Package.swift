@@ -1,12 +1,12 @@
 // swift-tools-version: 6.2
 //
-// A package whose module names are likely to collide with Flotilla's. scripts/test-dependent builds it.
+// A package whose module names are likely to collide with Flotilla's. scripts/check dependent builds it.
 
 import PackageDescription
 
 guard let url = Context.environment["FLOTILLA_URL"],
     let version = Version(Context.environment["FLOTILLA_VERSION"] ?? "")
-else { fatalError("run scripts/test-dependent") }
+else { fatalError("run scripts/check dependent") }
 
 let package = Package(
     name: "Dependent",

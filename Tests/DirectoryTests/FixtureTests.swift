@@ -155,7 +155,7 @@ struct RecordFile: Sendable, CustomTestStringConvertible {
     ]
 }
 
-/// Makes what `FixtureTests` reads; run by scripts/make-fixtures alone.
+/// Makes what `FixtureTests` reads; run by scripts/generate fixtures alone.
 @Suite struct FixtureMaker {
     static let identities: [(name: String, identity: DirectoryIdentity)] = {
         let fresh = DirectoryIdentity(

@@ -1,7 +1,7 @@
 // engine-durability [--rounds N] [--engines a,b] [--seed S] [--only kill|power|damage|drop]
 //
-// The long runs behind scripts/durability: N kills, about 4 N power cuts and 4 N damaged copies for each engine; then
-// N / 2 cycles of filling and dropping a shard of 64 MiB.
+// The long runs behind scripts/check durability: N kills, about 4 N power cuts and 4 N damaged copies for each engine;
+// then N / 2 cycles of filling and dropping a shard of 64 MiB.
 
 import Engines
 import FlotillaEngineFaults

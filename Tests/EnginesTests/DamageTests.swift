@@ -4,7 +4,7 @@ import Testing
 
 /// Files cut short and bits flipped: what was never written is never returned.
 ///
-/// scripts/durability damages many more copies. docs/internals/storage.md says what each engine can't find out by itself.
+/// scripts/check durability damages many more copies. docs/internals/storage.md says what each engine can't find out by itself.
 @Suite(.serialized) struct DamageTests {
     @Test(arguments: EngineKind.durable) func damageIsNeverReturnedAsData(kind: EngineKind) throws {
         let report = try DamageCampaign(kind, seed: 1).run(flips: 20, cutsPerFile: 2)

@@ -2,7 +2,7 @@ import Engines
 import FlotillaEngineFaults
 import Testing
 
-/// The space of dropped families is used again. The whole, 100 cycles of 64 MiB, is in scripts/durability.
+/// The space of dropped families is used again. The whole, 100 cycles of 64 MiB, is in scripts/check durability.
 @Suite struct DropSpaceTests {
     /// Each drop of 64 MiB comes in the middle of a flush on RocksDB, whose output nobody wants then.
     @Test(arguments: [(EngineKind.rocksdb, 64, 16), (.lmdb, 8, 6), (.sqlite, 8, 6)])

@@ -5,7 +5,7 @@ import Testing
 /// A power cut anywhere, with any part of what nobody synced on the disk: the directory opens, every synced batch is
 /// there, what survives is a prefix, no half batch, and writing goes on.
 ///
-/// scripts/durability looks at many more states.
+/// scripts/check durability looks at many more states.
 @Suite(.serialized) struct PowerCutTests {
     @Test(arguments: EngineKind.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineKind) throws {
         let report = try PowerCutCampaign(kind, batches: 40).run(seeds: 1..<2, statesPerLife: 15)

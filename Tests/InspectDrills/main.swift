@@ -1,7 +1,7 @@
 // inspect-drills [--flips N] [--seed S] [--only WORD]
 //
-// The long runs behind scripts/drills: every file of a directory of each engine, of a snapshot and of a backup cut at
-// each sixteenth, and N bits flipped in each; `inspect` and `verify` read what is left.
+// The long runs behind scripts/check drills: every file of a directory of each engine, of a snapshot and of a backup
+// cut at each sixteenth, and N bits flipped in each; `inspect` and `verify` read what is left.
 
 import FlotillaEngineFaults
 import FlotillaInspectFixtures

@@ -1,7 +1,7 @@
 import FlotillaRedisFuzz
 import Testing
 
-/// What `scripts/fuzz` does for hours, for a moment.
+/// What `scripts/check fuzz` does for hours, for a moment.
 @Suite struct FuzzTests {
     private static let words = [
         "GET", "SET", "MGET", "MSET", "DEL", "INCRBYFLOAT", "APPEND", "MULTI", "EXEC", "WATCH", "DISCARD", "HELLO", "3",

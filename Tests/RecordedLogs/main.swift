@@ -1,4 +1,4 @@
-// Reads a log from standard input and prints it with state hashes. `scripts/record-logs` builds it inside a release.
+// Reads a log from standard input and prints it with state hashes. `scripts/generate logs` builds it inside a release.
 
 import Engines
 

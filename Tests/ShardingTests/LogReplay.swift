@@ -4,7 +4,7 @@ import RaftLog
 
 /// Applies a recorded log and hashes the state after each entry.
 ///
-/// `scripts/record-logs` compiles this file against past releases, so it uses only the API that all of them have.
+/// `scripts/generate logs` compiles this file against past releases, so it uses only the API that all of them have.
 enum LogReplay {
     /// Reads lines of `STAMP PAYLOAD [HASH]` and returns them with the hashes that this build produces.
     static func run(_ lines: [String], isController: Bool, on engine: any StorageEngine) throws -> [String] {

@@ -32,7 +32,7 @@ import Testing
         #expect(report.elections > 0 && report.acknowledged > 0 && report.reads > 0)
     }
 
-    /// Those that take more than a few seeds, or change no history: `scripts/sim-plants` searches for all.
+    /// Those that take more than a few seeds, or change no history: `scripts/check injected-bugs` searches for all.
     private static let rare: Set<Simulation.Plant> = [
         .timeoutsNotRandom, .countsOldTerms, .takesStaleHeartbeatReplies, .forgetsCommittedChanges,
         .keepsProgressOfLostDisk, .ignoresLives, .snapshotKeepsTerm, .keepsOldLogRows, .snapshotDropsAcknowledged,

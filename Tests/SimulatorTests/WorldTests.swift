@@ -103,7 +103,7 @@ import Testing
 
     /// One of the first seeds finds each, for the right reason: which of them it is shifts with every change of what
     /// the cluster does, so a single seed would be a test of the dice. (One ends the process that runs it, and
-    /// four may take hundreds: `scripts/sim-plants` has them.)
+    /// four may take hundreds: `scripts/check injected-bugs` has them.)
     @Test(
         arguments: World.Plant.allCases.filter {
             $0.description.defence == nil

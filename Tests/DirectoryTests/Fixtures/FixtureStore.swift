@@ -1,13 +1,13 @@
 import Foundation
 import Testing
 
-/// What earlier programs wrote, kept for ever in Tests/Fixtures (scripts/make-fixtures): every format version in a
+/// What earlier programs wrote, kept for ever in Tests/Fixtures (scripts/generate fixtures): every format version in a
 /// directory of its own.
 enum FixtureStore {
     static let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().appendingPathComponent("Fixtures").path
 
-    /// Where `scripts/make-fixtures` wants new ones.
+    /// Where `scripts/generate fixtures` wants new ones.
     static let making = ProcessInfo.processInfo.environment["FLOTILLA_MAKE_FIXTURES"]
 
     /// Every fixture there must be. Nothing is ever taken off this list while the program reads its format.

@@ -9,7 +9,7 @@ struct ResourceUse {
     /// `write_bytes` of /proc/self/io: the kernel counts a page when it is first made dirty, not when it reaches the
     /// disk, so a page that is written again before then counts once.
     var writtenBytes: UInt64
-    /// Allocations, if the counter of scripts/bench-engines is loaded.
+    /// Allocations, if the counter of scripts/bench engines is loaded.
     var allocations: UInt64?
 
     static var now: ResourceUse {
@@ -48,7 +48,7 @@ package func procNumber(in text: String, _ label: String) -> UInt64? {
     return nil
 }
 
-/// The counter that scripts/allocation-counter.c is, if it is loaded in front of malloc.
+/// The counter that scripts/benchmarks/allocation-counter.c is, if it is loaded in front of malloc.
 package enum AllocationCounter {
     private typealias Function = @convention(c) () -> UInt64
     private static let function: Function? = dlsym(nil, "flotilla_allocation_count").map {

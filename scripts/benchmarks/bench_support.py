@@ -1,0 +1,140 @@
+"""Shared by the benchmark scripts: options, the load generator, process counters, tables and plots."""
+
+import argparse
+import contextlib
+import html
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+ROOT: Path = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "Tests/Acceptance"))
+import harness as harness  # noqa: E402
+
+PAGE: Path = ROOT / "docs/reference/benchmarks.md"
+ENGINES: list[str] = ["rocksdb", "lmdb", "sqlite"]
+YCSB: list[str] = ["ycsb-c", "ycsb-b", "ycsb-a", "ycsb-f", "ycsb-e"]
+COLORS: list[str] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00"]
+Result = dict[str, float]
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise ValueError(text)
+    return int(text)
+
+
+def parse(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Adds the common options, and points the harness at the binary."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.add_argument("--binary", default=harness.PROGRAM, help="the flotilla program (default: output/flotilla)")
+    parser.add_argument("--output", type=Path, default=ROOT / "output/benchmarks", help="directory for the results")
+    parser.add_argument("--publish", action="store_true", help="also update docs/reference/benchmarks.md")
+    options: argparse.Namespace = parser.parse_args()
+    if not os.access(options.binary, os.X_OK):
+        parser.error(f"{options.binary} is not a program; run scripts/build or give --binary")
+    harness.PROGRAM = os.path.abspath(options.binary)
+    options.output.mkdir(parents=True, exist_ok=True)
+    # An exception stops the clusters and removes their data.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    return options
+
+
+def generate(target: str, work: str, keys: int, value_size: int, *flags: str) -> Result:
+    """Runs the load generator. `target` is its --endpoints or --etcd flag."""
+    result = json.loads(subprocess.check_output([
+        harness.PROGRAM, "bench", "cluster", target, f"--work={work}", "--loaded", f"--key-space={keys}",
+        f"--value-size={value_size}", "--timeout=120", "-w", "json", *flags]))[0]
+    if result["errors"]:
+        sys.exit(f"{work}: {result['errors']} operations failed: {result['firstError']}")
+    print(f"{work}, {keys:,} keys: {result['operationsPerSecond']:,.0f}/s for {result['seconds']:.1f} s",
+          file=sys.stderr)
+    return result
+
+
+def cpu_seconds(pid: int) -> float:
+    fields: list[str] = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def counter(pid: int, file: str, name: str) -> int:
+    """A number from /proc/PID/io or /proc/PID/status."""
+    return int(Path(f"/proc/{pid}/{file}").read_text().split(f"{name}:")[1].split()[0])
+
+
+def wait_until_idle(pids: list[int], seconds: float = 30) -> None:
+    """Lets flushes and compactions finish."""
+    for _ in range(int(2 * seconds)):
+        before: float = sum(map(cpu_seconds, pids))
+        time.sleep(0.5)
+        if sum(map(cpu_seconds, pids)) - before < 0.05 * len(pids):
+            return
+
+
+def warm_page_cache(directory: str) -> None:
+    """Reads all files below a directory. A virtual machine can evict idle pages even while memory is free."""
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError), open(Path(parent, name), "rb", buffering=0) as file:
+                while file.read(1 << 20):
+                    pass
+
+
+def plot(groups: dict[str, dict[str, float]]) -> str:
+    """An SVG bar chart of operations per second."""
+    parts: list[str] = ['<text x="10" y="20">Operations per second; each workload has its own scale</text>']
+    y: int = 46
+    for group, bars in groups.items():
+        parts.append(f'<text x="10" y="{y}" font-weight="bold">{html.escape(group)}</text>')
+        for index, (name, value) in enumerate(bars.items()):
+            width: int = round(380 * value / max(bars.values()))
+            parts.append(
+                f'<text x="250" y="{y}" text-anchor="end">{html.escape(name)}</text>'
+                f'<rect x="258" y="{y - 12}" width="{width}" height="15" fill="{COLORS[index % len(COLORS)]}"/>'
+                f'<text x="{264 + width}" y="{y}">{value:,.0f}</text>')
+            y += 18
+        y += 12
+    return (f'<svg xmlns="http://www.w3.org/2000/svg" width="720" height="{y}" font-family="sans-serif" font-size="13">'
+            '<rect width="100%" height="100%" fill="white"/>\n' + "\n".join(parts) + "\n</svg>\n")
+
+
+class Table:
+    """Saved after every change, so that an interrupted run keeps its results."""
+
+    def __init__(self, options: argparse.Namespace, name: str, caption: str) -> None:
+        self.options: argparse.Namespace = options
+        self.name: str = name
+        self.caption: str = caption
+        self.cells: dict[str, dict[str, str]] = {}
+        self.bars: dict[str, dict[str, float]] = {}
+
+    def load_published(self) -> None:
+        """Starts from the published table if it has the same caption, so that a run can replace single columns."""
+        text: str = PAGE.read_text().partition(f"<!-- {self.name} -->\n{self.caption}\n\n")[2].partition("\n\n")[0]
+        rows: list[list[str]] = [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()]
+        self.cells = {name: dict(zip(rows[0][1:], cells, strict=True)) for name, *cells in rows[2:]}
+
+    def set(self, row: str, column: str, text: str, bar: float | None = None) -> None:
+        print(f"{row} | {column} | {text}", flush=True)
+        self.cells.setdefault(row, {})[column] = text
+        if bar is not None:
+            self.bars.setdefault(row, {})[column] = bar
+        (self.options.output / f"{self.name}.md").write_text(self.markdown())
+        if self.bars:
+            for directory in [self.options.output] + [PAGE.parent] * self.options.publish:
+                (directory / f"benchmark-{self.name}.svg").write_text(plot(self.bars))
+        if self.options.publish:
+            section: str = f"(?s)(?<=<!-- {self.name} -->\n).*?(?=<!-- end -->)"
+            PAGE.write_text(re.sub(section, lambda _: self.markdown() + "\n", PAGE.read_text(), count=1))
+
+    def markdown(self) -> str:
+        columns: list[str] = list(dict.fromkeys(column for row in self.cells.values() for column in row))
+        rows: list[list[str]] = [["", *columns], ["---"] * (len(columns) + 1)]
+        rows += [[name, *(row.get(column, "") for column in columns)] for name, row in self.cells.items()]
+        image: str = f"\n![Throughput by workload](benchmark-{self.name}.svg)\n" if self.bars else ""
+        return f"{self.caption}\n\n" + "".join(f"| {' | '.join(row)} |\n" for row in rows) + image
