@@ -3,6 +3,7 @@
 Needs Debian's chromium-headless-shell (or chromium) and python3-websocket, so run it with /usr/bin/python3.
 """
 import base64
+import contextlib
 import json
 import os
 import shutil
@@ -97,14 +98,12 @@ class Browser:
             self.socket = None
         # The browser has processes of its own, in the group that was started for it. They may outlive it for a moment and
         # write to the directory.
-        ends = time.monotonic() + 10
         self._signal(signal.SIGTERM)
-        while self.process.poll() is None or self._signal(0):
-            if time.monotonic() > ends:
-                self._signal(signal.SIGKILL)
-                self.process.wait(10)
-                break
-            time.sleep(0.02)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(10)
+        # Waiting for an empty group would also wait until init reaps them, which can take seconds in a container.
+        self._signal(signal.SIGKILL)
+        self.process.wait(10)
         for _ in range(50):
             shutil.rmtree(self.directory, ignore_errors=True)
             if not os.path.exists(self.directory):
@@ -112,12 +111,8 @@ class Browser:
             time.sleep(0.1)
 
     def _signal(self, number):
-        """False when the group has no process left."""
-        try:
+        with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, number)
-            return True
-        except ProcessLookupError:
-            return False
 
     # The protocol
 

@@ -9,6 +9,7 @@
 Needs what scripts/bootstrap --test installs.
 """
 import csv
+import http.client
 import json
 import os
 import re
@@ -370,6 +371,21 @@ def stale_data_is_said_and_recovers(browser):
 
 
 @check
+def stopped_fixture_closes_idle_connections(_):
+    with Fixture(ticking=False) as fixture:
+        connection = http.client.HTTPConnection(*fixture.server.server_address, timeout=15)
+        connection.request("GET", "/api/dashboard")
+        connection.getresponse().read()
+    try:
+        connection.request("GET", "/api/dashboard")
+        raise Failure(f"the stopped server responded with status {connection.getresponse().status}")
+    except ConnectionError:
+        pass
+    finally:
+        connection.close()
+
+
+@check
 def another_server_takes_over(browser):
     """The dashboard's process ends, and a new one counts from the beginning."""
     with Fixture(interval_ms=500) as fixture:
@@ -382,9 +398,10 @@ def another_server_takes_over(browser):
         drawn(browser, fixture.cluster)
         browser.evaluate("window.notReloaded = true")
     has(browser, "#banners", "Connection lost since")
-    with Fixture(interval_ms=500, port=port, seed=8) as fixture:
+    # Without updates, so that the page cannot pass the expected sequence number before it is read.
+    with Fixture(ticking=False, interval_ms=500, port=port, seed=8) as fixture:
         browser.wait_for("document.querySelectorAll('#banners > *').length === 0", 40)
-        browser.wait_for(f"Number(document.getElementById('panel').dataset.sequence) <= {fixture.cluster.sequence}")
+        browser.wait_for(f"Number(document.getElementById('panel').dataset.sequence) === {fixture.cluster.sequence}")
         expect("doesn't answer" not in text(browser, "table"), "events of the server before are still shown")
         expect(browser.evaluate("window.notReloaded === true"), "the page was loaded anew")
         clean(browser, allowed=["/api/", "net::"])
@@ -414,6 +431,47 @@ def polls_without_stream(browser):
         has(browser, "#freshness-text", "live", 30)
         expect(cluster.streams >= 1, "there is no stream")
         clean(browser, allowed=["/api/stream"])
+
+
+# Runs a Feed for a minute of virtual time. Streams fail, and polls return unchanged data after `latencyMs`.
+# Returns the largest number of consecutive polls without an attempt to open a stream.
+POLLS_BETWEEN_STREAMS = """async (body, latencyMs) => {
+    const { Feed } = await import("/feed.js");
+    const timers = new Map();
+    let now = 0, lastId = 0, polls = 0, most = 0;
+    Date.now = () => now;
+    window.setTimeout = (run, ms) => { timers.set(++lastId, { at: now + ms, run }); return lastId; };
+    window.clearTimeout = (id) => timers.delete(id);
+    window.setInterval = (run, ms) => setTimeout(() => { setInterval(run, ms); run(); }, ms);
+    window.fetch = () => {
+        most = Math.max(most, ++polls);
+        return new Promise((resolve) => setTimeout(() => resolve({ ok: true, json: () => body }), latencyMs));
+    };
+    window.EventSource = class extends EventTarget {
+        constructor() { super(); polls = 0; setTimeout(() => this.onerror?.(), 5); }
+        close() {}
+    };
+    new Feed().start();
+    while (now < 60000) {
+        const [id, timer] = [...timers].sort((a, b) => a[1].at - b[1].at)[0];
+        timers.delete(id);
+        now = timer.at;
+        timer.run();
+        // Lets pending promises settle.
+        await scheduler.postTask(() => {});
+    }
+    return most;
+}"""
+
+
+@check
+def stream_is_retried_while_data_is_stale(browser):
+    with Fixture(ticking=False, interval_ms=500) as fixture:
+        # A document of the same origin that runs no Feed of its own.
+        browser.navigate(f"{fixture.url}icon.svg")
+        for latency_ms in [5, 100, 200, 250, 300]:
+            polls = browser.evaluate(f"({POLLS_BETWEEN_STREAMS})({json.dumps(fixture.cluster.dashboard())}, {latency_ms})")
+            expect(0 < polls <= 8, f"{polls} consecutive polls without a stream retry, at a latency of {latency_ms} ms")
 
 
 @check

@@ -4,11 +4,13 @@
 """
 import argparse
 import base64
+import contextlib
 import datetime
 import json
 import math
 import os
 import random
+import socket
 import sys
 import threading
 import time
@@ -449,6 +451,25 @@ class Handler(BaseHTTPRequestHandler):
 class Server(ThreadingHTTPServer):
     daemon_threads = True
     stopping = False
+
+    def __init__(self, *arguments):
+        self.connections = set()
+        super().__init__(*arguments)
+
+    def process_request(self, request, client_address):
+        self.connections.add(request)
+        super().process_request(request, client_address)
+
+    def close_request(self, request):
+        self.connections.discard(request)
+        super().close_request(request)
+
+    def server_close(self):
+        """Also closes accepted connections, as a process exit does. Their threads would otherwise keep serving them."""
+        super().server_close()
+        for connection in self.connections.copy():
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
 
     # A browser that goes away in the middle of an answer is no news.
     def handle_error(self, request, client_address):

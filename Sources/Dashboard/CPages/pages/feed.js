@@ -149,8 +149,9 @@ export class Feed {
     const patienceMs = staleIntervals * this.intervalMs;
     if (this.lostSince === null && this.isStale() && now - this.#lastProbe > patienceMs) {
       this.#lastProbe = now;
+      // While polling, only #ask counts. Counting here too could skip every count at which it retries the stream.
+      if (this.#source) this.#streamFailures += 1;
       this.#closeStream();
-      this.#streamFailures += 1;
       this.#ask();
     }
     this.#notify("tick");
