@@ -4,7 +4,7 @@
 
 # Prints the comment that follows a script's interpreter line.
 print_header() {
-  sed -n '1d; /^#/!q; s/^# \?//p' "$1"
+  sed -n '1d; /^#/!q; /^# shellcheck/d; s/^# \?//p' "$1"
 }
 
 list_subcommands() {
@@ -14,6 +14,15 @@ list_subcommands() {
     [[ -f $part && -x $part ]] || continue
     printf '  %-14s %s\n' "${part##*/}" "$(sed -nE '2{s/^# |"""//g; s/\. .*/./; p; q}' "$part")"
   done
+}
+
+# The help of a shell script is its header, so that --help never starts any work. Python scripts print their own.
+run_subcommand() {
+  if [[ ${2:-} =~ ^(-h|--help)$ && $(head -n 1 "$1") == *bash ]]; then
+    print_header "$1"
+    exit 0
+  fi
+  exec "$@"
 }
 
 # dispatch FOLDER SUBCOMMAND [ARGUMENT…]
@@ -30,7 +39,9 @@ dispatch() {
       exit 0 ;;
     "") problem="a subcommand is required" ;;
     *)
-      if [[ $name != */* && -f $folder/$name && -x $folder/$name ]]; then exec "$folder/$name" "${@:3}"; fi
+      if [[ $name != */* && -f $folder/$name && -x $folder/$name ]]; then
+        run_subcommand "$folder/$name" "${@:3}"
+      fi
       problem="unknown subcommand '$name'" ;;
   esac
   echo "${0##*/}: $problem" >&2
