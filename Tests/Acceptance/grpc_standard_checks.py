@@ -1,21 +1,32 @@
-"""Health, reflection and HTTP/2 behavior, with messages generated from the gRPC project's own definitions."""
+"""The gRPC guide, reference and example; health, reflection and HTTP/2 behavior.
 
+The standard services are called with messages generated from the gRPC project's own definitions.
+"""
+
+import os
+import re
 import runpy
 import socket
 import subprocess
+import sys
 import tempfile
+from contextlib import closing
 from pathlib import Path
 
 import grpc
 import h2.config
 import h2.connection
 import h2.events
+from auth_cluster import PASSWORD, AuthCluster
 from checks import check
+from docs_checks import code_blocks
 from google.protobuf import descriptor_pool
 from grpcurl_checks import GRPCURL
-from harness import ROOT, Cluster, require
+from harness import ROOT, Cluster, Failure, free_ports, require, wait_for
+from rpc import kv_pb2
 
 SERVING, NOT_SERVING, SERVICE_UNKNOWN = 1, 2, 3
+EXAMPLE = f"{ROOT}/Examples/python/kv_client.py"
 
 
 def messages(proto):
@@ -137,3 +148,106 @@ def grpc_standard_deadlines_metadata_and_goaway(engine):
             node.process.terminate()
             goaway = client.wait(lambda event: isinstance(event, h2.events.ConnectionTerminated))
             require((goaway.error_code, goaway.last_stream_id) == (0, last), goaway)
+
+
+@check(["rocksdb"])
+def docs_grpc_reference_names_the_whole_api(engine):
+    """A type's members must be under its own heading or in its own table row."""
+    page = Path(ROOT, "docs/reference/grpc.md").read_text()
+    entries = dict(re.findall(r"(?m)^\| `(\w+)` \|(.*)", page) + re.findall(r"(?ms)^### (\w+)$(.*?)(?=^#|\Z)", page))
+    protos = "".join(path.read_text() for path in Path(ROOT, "Proto").rglob("*.proto"))
+    members = dict.fromkeys(re.findall(r"(?m)^service (\w+)", protos), ())
+    file = kv_pb2.DESCRIPTOR
+    members |= {name: service.methods_by_name for name, service in file.services_by_name.items()}
+    members |= {name: message.fields_by_name for name, message in file.message_types_by_name.items()}
+    missing = [name for name in members if name not in entries]
+    for name, own in members.items():
+        missing += [f"{name}.{member}" for member in own if f"`{member}`" not in entries.get(name, "")]
+    for name, enum in file.enum_types_by_name.items():
+        prefix = enum.values[0].name.removesuffix("UNSPECIFIED")
+        rows = {prefix + value for value in re.findall(r"(?m)^\| `(\w+)`", entries.get(name, ""))}
+        missing += sorted(set(enum.values_by_name) - rows)
+    require(not missing, f"docs/reference/grpc.md lacks {', '.join(missing)}")
+
+
+def check_guide_snippets(cluster):
+    program, names = code_blocks("docs/guides/grpc.md", "python"), {}
+    exec(program.replace("data/local/certs", cluster.certs).replace("localhost:50051", cluster.endpoints), names)
+    names["channel"].close()
+    require(names["users"] == {b"user:1": b"Ann"}, names["users"])
+    require(60_000 < names["remaining_ms"] < 91_000, names["remaining_ms"])
+    require(cluster.get("visits") == "x", "the retried append did not execute once")
+    require(cluster.run("kv", "ttl", "token") == b"endless\n", "the TTL was not removed")
+
+
+def check_example_program(cluster, password_file):
+    def run(*flags):
+        # Nothing listens at the first address.
+        endpoints = f"127.0.0.1:{free_ports(1)[0]},{cluster.endpoints}"
+        command = [sys.executable, EXAMPLE, endpoints, "--certs-dir", cluster.certs, *flags]
+        environment = dict(os.environ, PYTHONPATH=cluster.path)
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+
+    protos = ["flotilla/v1/kv.proto", "flotilla/v1/controller.proto"]
+    subprocess.run(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", *protos], check=True)
+    for done in (run(), run("--user", "ann", "--password-file", password_file)):
+        require(re.sub(r"in [6-9]\d s", "in 90 s", done.stdout) == code_blocks("docs/guides/grpc.md", "text"), done)
+    done = run("--user", "nobody", "--password-file", password_file)
+    require(done.returncode == 1 and done.stderr.startswith("kv_client.py: UNAUTHENTICATED"), done)
+
+
+class LostResponse(grpc.RpcError):
+    def code(self):
+        return grpc.StatusCode.UNAVAILABLE
+
+    def trailing_metadata(self):
+        return None
+
+
+class LoseResponses(grpc.UnaryUnaryClientInterceptor):
+    def intercept_unary_unary(self, continuation, details, request):
+        continuation(details, request).exception()
+        raise LostResponse()
+
+
+def check_example_client(cluster):
+    example = runpy.run_path(EXAMPLE)
+    tls = example["credentials"](Path(cluster.certs), "ann", PASSWORD)
+
+    def refusal(key):
+        try:
+            client.put(key, b"")
+        except example["RequestFailed"] as failure:
+            return failure.error.code, failure.maybe_executed
+        raise Failure(f"{key} was accepted")
+
+    with closing(example["Client"]([cluster.endpoints], tls, timeout=30)) as client:
+        require(refusal(b"other") == (kv_pb2.ERROR_CODE_FAILED_PRECONDITION, False), "a forbidden key")
+        require(refusal(b"example/" * 61) == (kv_pb2.ERROR_CODE_INVALID_ARGUMENT, False), "an oversized key")
+        client.put(b"example/brief", b"", ttl_ms=100)
+        wait_for("the key to expire", lambda: client.get(b"example/brief") is None)
+
+        # The large value ends its page, and exceeds gRPC's default message limit.
+        pairs = [(b"example/{a}0", bytes(5 << 20)), *((b"example/{%c}1" % tag, b"x") for tag in b"abcd")]
+        for key, value in pairs:
+            client.put(key, value)
+        require(list(client.scan(b"example/{")) == pairs, "the scan differs")
+
+        client._channels.appendleft(grpc.intercept_channel(client._channels[0], LoseResponses()))
+        client.append(b"example/once", b"x")
+        require(client.get(b"example/once") == b"x", "the retried append did not execute once")
+        client._channels.rotate()
+        require(refusal(b"other")[1], "a refusal hid the unknown outcome of an earlier attempt")
+
+
+@check(["rocksdb"])
+def docs_grpc_guide_and_example_run_with_tls(engine):
+    with AuthCluster(engine, shards=4).up() as cluster:
+        password_file = f"{cluster.certs}/admin.password"
+        Path(password_file).write_text(PASSWORD + "\n")
+        cluster.run("user", "add", "admin", "--role", "admin", "--new-password-file", password_file)
+        cluster.add_user("ann", "--read-write", "example/", password=PASSWORD)
+        cluster.run("auth", "enable")
+        check_example_program(cluster, password_file)
+        check_guide_snippets(cluster)
+        check_example_client(cluster)
