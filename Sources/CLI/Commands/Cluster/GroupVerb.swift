@@ -30,8 +30,8 @@ struct GroupVerb: AsyncParsableCommand {
         @Option(
             help:
                 """
-                Abort a migration after this many seconds without progress, unless the shard is frozen; 0 (never) \
-                to 31536000.
+                Abort a migration after this many seconds without progress, unless the shard is frozen and its \
+                target is down; 0 (never) to 31536000.
                 """
         )
         var moveTimeout = ServeOptions.moveTimeoutDefault

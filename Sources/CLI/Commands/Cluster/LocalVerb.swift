@@ -31,7 +31,8 @@ struct LocalVerb: AsyncParsableCommand {
     @Option(help: "Shards of a new cluster, 1 to 1024.") var shards = 64
     @Option(help: "rocksdb, lmdb, sqlite, or mixed: the nodes of a group on different engines.") var engine:
         EngineChoice = .rocksdb
-    @Option(help: "Directory for data and logs.", transform: ArgumentText.plain) var dataDir = "data/local"
+    @Option(help: "Directory for data and logs (default: data/local).", transform: ArgumentText.plain)
+    var dataDir = "data/local"
     @Option(help: "First controller port. Groups use +100, +200, and so on, up to 65535.") var basePort =
         50_051
     @Option(help: "Applied log entries to retain for lagging followers.") var retain: UInt64 =
