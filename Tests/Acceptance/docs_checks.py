@@ -15,6 +15,7 @@ FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
 PRELUDE = """
 set -euo pipefail
 ip link set lo up
+PATH=$PWD/output:$PATH
 trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
 trap 'exit 143' TERM
 wait_until_ready() {
@@ -98,6 +99,28 @@ def docs_cli_reference_matches_parser(engine: str) -> None:
         generated == (REPOSITORY / "docs/reference/cli.md").read_bytes(),
         "the page is outdated; run scripts/generate cli-reference > docs/reference/cli.md",
     )
+
+
+@check(["rocksdb"])
+def docs_cli_reference_tells_inverted_flags_apart(engine: str) -> None:
+    pairs = 0
+    for section in (REPOSITORY / "docs/reference/cli.md").read_text().split("\n#"):
+        flags = dict(re.findall(r"^- `--([\w-]+)`: (.*)", section, re.MULTILINE))
+        for name, text in flags.items():
+            if inverted := flags.get(f"no-{name}"):
+                pairs += 1
+                require(inverted.split(".")[0] != text.split(".")[0], f"--no-{name} is described like --{name}")
+    require(pairs, "the page has no inverted flags")
+
+
+@check(["rocksdb"])
+def docs_name_release_commits_only_in_upgrade_table(engine: str) -> None:
+    commits = re.findall(r"\| ([0-9a-f]{7}) \|", (REPOSITORY / "docs/upgrading.md").read_text())
+    require(commits, "the upgrade table has no commits")
+    pages = [*REPOSITORY.glob("*.md"), *REPOSITORY.glob("docs/**/*.md")]
+    for commit in commits:
+        uses = [page.name for page in pages for _ in re.findall(commit, page.read_text())]
+        require(uses == ["upgrading.md"], f"{commit} appears in {uses}; name the release by its version")
 
 
 @check(["rocksdb"])
