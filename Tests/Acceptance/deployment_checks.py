@@ -1,5 +1,7 @@
-"""Follows docs/operations/deploy.md from the .deb, and injects host failures between its sections."""
+"""Follows docs/operations/deploy.md from the .deb, with host failures, and the pages that build on it."""
 
+import json
+import re
 import select
 import subprocess
 import time
@@ -13,6 +15,15 @@ from host_network import HostNetwork, shell
 UNITS = "flotilla-controller@main flotilla-group@100"
 
 
+def sections(page, languages=("bash",)):
+    """The title and the commands of each section that has any."""
+    found = []
+    for section in Path(ROOT, "docs/operations", page).read_text().split("\n## "):
+        if commands := "".join(body for kind, body in FENCED_BLOCK.findall(section) if kind in languages):
+            found.append((section.partition("\n")[0], re.sub(r"(?m)^\$ ", "", commands)))
+    return found
+
+
 class Operator:
     """One shell that runs the guide's `bash` blocks in order."""
 
@@ -22,10 +33,7 @@ class Operator:
             cd {self.path}
             mv "$('{ROOT}/scripts/package' --out . deb)" flotilla.deb
             dpkg-deb -x flotilla.deb package""")
-        self.sections = []
-        for section in Path(ROOT, "docs/operations/deploy.md").read_text().split("\n## "):
-            if commands := "".join(body for kind, body in FENCED_BLOCK.findall(section) if kind == "bash"):
-                self.sections.append((section.partition("\n")[0], commands))
+        self.sections = sections("deploy.md")
         self.shell = subprocess.Popen(
             ["bash", "-eu"],
             cwd=self.path,
@@ -34,6 +42,11 @@ class Operator:
             bufsize=0,
             env=network.environment | {"PATH": f"{self.path}/package/usr/bin:{network.environment['PATH']}"},
         )
+        self.run("trap 'kill $(jobs -p) 2>/dev/null' EXIT")
+
+    def close(self):
+        self.shell.terminate()
+        self.shell.wait()
 
     def follow(self, *titles):
         for expected in titles:
@@ -45,6 +58,7 @@ class Operator:
         self.shell.stdin.write(f"{{\n{commands}\n}} </dev/null >transcript 2>&1\necho\n".encode())
         finished = select.select([self.shell.stdout], [], [], 400)[0] and self.shell.stdout.read(1)
         require(finished, f"{commands[:60]}…: {(self.path / 'transcript').read_text()[-900:]}")
+        return (self.path / "transcript").read_text()
 
 
 class DeployedCluster(Cluster):
@@ -114,5 +128,44 @@ def deployment_guide_runs_on_three_hosts(engine):
             require(cluster.contents() == contents, "the restored keys differ")
             require(not operator.sections, "the guide has untested sections")
         finally:
-            operator.shell.kill()
-            operator.shell.wait()
+            operator.close()
+
+
+def follow_page(operator, page):
+    """Runs every shell block, and returns the output by section."""
+    return {title: operator.run(commands) for title, commands in sections(page, ("bash", "sh", "console"))}
+
+
+def check_dashboard(operator, login=""):
+    def fetch(path):
+        operator.run(f"curl -sS --cacert certs/ca.crt {login} -o response 'https://localhost:8080/api/{path}'")
+        return json.loads((operator.path / "response").read_text())
+
+    follow_page(operator, "dashboard.md")
+    wait_for("six healthy nodes on the dashboard", lambda: fetch("metrics")["healthyNodes"] == 6)
+    require(fetch("keys/get?key=user:7").get("value") == "name 7", "the dashboard cannot read keys")
+    operator.run("kill $!; wait $!")
+
+
+@check(["rocksdb"], slow="it installs the package on three hosts")
+def deployment_guide_supports_security_and_dashboard_pages(engine):
+    with HostNetwork() as network:
+        for host in ("db1", "db2", "db3"):
+            network.create(host)
+        operator, cluster = Operator(network), DeployedCluster(network.path)
+        try:
+            operator.follow("Install", "Start", "Load data")
+            check_dashboard(operator)
+            old_ca = (network.path / "certs/ca.crt").read_text()
+            output = follow_page(operator, "security.md")
+            # redis-cli exits with 0 after an error reply.
+            for expected in ("name 7", "name 8", "flotilla_server_has_leader"):
+                require(expected in output["Connect"], f"no {expected} in {output['Connect'][:300]}")
+            require(old_ca not in network.ssh("db3", "cat /etc/flotilla/certs/ca.crt"), "the old CA is still trusted")
+            alice = ["--user", "alice", "--password-file", str(network.path / "alice.password")]
+            cluster.run("kv", "put", "orders/1", "tea", *alice)
+            require("permission denied" in cluster.cli("kv", "get", "user:7", *alice)[2], "roles are not enforced")
+            operator.run(dict(sections("security.md"))["Connect"])
+            check_dashboard(operator, login='-u "admin:$(<admin.password)"')
+        finally:
+            operator.close()
