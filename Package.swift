@@ -20,8 +20,10 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
-// For tests on which the optimiser would work for longer than they run.
-let tests = settings + [.unsafeFlags(["-Onone"])]
+// For tests and rarely run code, which compile three times as fast without the optimizer. A library product must not
+// include such a module, because SwiftPM refuses unsafe flags in a dependency.
+let unoptimized: [SwiftSetting] = settings + [.unsafeFlags(["-Onone"])]
+let tests: [SwiftSetting] = unoptimized
 
 // Swift's libraries are part of the program: it runs where no Swift is installed, and starts a quarter sooner. The linker
 // isn't told by itself what FoundationEssentials consists of.
@@ -128,7 +130,7 @@ var targets: [Target] = [
     .testTarget(
         name: "EnginesTests",
         dependencies: [
-            "Engines", "EngineConformance", "FlotillaEngineFaults", "engine-crash-writer",
+            "Engines", "EngineConformance", "FlotillaEngineFaults", "test-tool",
             .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
         ],
         swiftSettings: tests),
@@ -151,12 +153,6 @@ var targets: [Target] = [
     // preloaded into them, and the long runs of scripts/check durability.
     .target(
         name: "FlotillaEngineFaults", dependencies: ["Engines"], path: "Tests/EngineFaults", swiftSettings: settings),
-    .executableTarget(
-        name: "engine-crash-writer", dependencies: ["Engines", "FlotillaEngineFaults"], path: "Tests/EngineCrashWriter",
-        swiftSettings: settings),
-    .executableTarget(
-        name: "engine-durability", dependencies: ["Engines", "FlotillaEngineFaults"], path: "Tests/EngineDurability",
-        swiftSettings: settings),
     .target(name: "WriteRecorder", path: "Tests/WriteRecorder", publicHeadersPath: "include"),
 
     // Raft: the pure core and replica driver, and the shell that runs them.
@@ -205,7 +201,7 @@ var targets: [Target] = [
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
         name: "FlotillaDashboardModel", dependencies: ["Bytes", "Keyspace", "FlotillaSharding", "FlotillaTelemetry"],
-        path: "Sources/Dashboard/Model", swiftSettings: settings),
+        path: "Sources/Dashboard/Model", swiftSettings: unoptimized),
     .testTarget(
         name: "DashboardModelTests",
         dependencies: ["Keyspace", "FlotillaDashboardModel", "FlotillaSharding", "FlotillaTelemetry"],
@@ -254,22 +250,10 @@ var targets: [Target] = [
             "FlotillaSharding",
         ],
         path: "Tests/InspectFixtures", swiftSettings: settings),
-    .executableTarget(
-        name: "snapshot-tool",
-        dependencies: [
-            "FlotillaCommandSupport", "Keyspace", "FlotillaInspectCommands", "FlotillaInspectFixtures", "Engines",
-            argumentParser,
-        ],
-        path: "Tests/SnapshotTool",
-        swiftSettings: settings),
-    .executableTarget(
-        name: "inspect-drills", dependencies: ["FlotillaInspectFixtures", "FlotillaEngineFaults"],
-        path: "Tests/InspectDrills",
-        swiftSettings: settings),
     .testTarget(
         name: "InspectTests",
         dependencies: [
-            "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "snapshot-tool",
+            "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "test-tool",
             "FlotillaEngineFaults",
             "Engines",
             "RaftLog", "FlotillaSharding",
@@ -294,11 +278,15 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
-    // What a put costs a replica, for scripts/accept, which counts, and for profilers.
+    // The child processes of the tests, and the long runs of scripts/check.
     .executableTarget(
-        name: "write-cost",
-        dependencies: ["FlotillaEngineBench", "Engines", "Keyspace", "RaftLog", "FlotillaSharding"],
-        path: "Benchmarks/WriteCost", swiftSettings: settings),
+        name: "test-tool",
+        dependencies: [
+            "Engines", "FlotillaCommandSupport", "FlotillaEngineBench", "FlotillaEngineFaults",
+            "FlotillaInspectCommands", "FlotillaInspectFixtures", "FlotillaSharding", "Keyspace", "RaftLog",
+            argumentParser,
+        ],
+        path: "Tests/TestTool", swiftSettings: settings),
 
     // How to embed Raft: knows nothing of keys or shards.
     .executableTarget(
@@ -310,6 +298,7 @@ if !coreOnly {
     products += [
         .executable(name: "flotilla", targets: ["flotilla"]),
         .library(name: "FlotillaClient", targets: ["Client", "Keyspace"]),
+        .library(name: "FlotillaOpenSSL", targets: ["FlotillaOpenSSL"]),
     ]
     dependencies += [
         .package(url: "https://github.com/grpc/grpc-swift-2", from: "2.4.3"),
@@ -318,10 +307,8 @@ if !coreOnly {
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
     ]
     let grpcCore: Target.Dependency = .product(name: "GRPCCore", package: "grpc-swift-2")
     let grpcProtobuf: Target.Dependency = .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")
@@ -336,26 +323,38 @@ if !coreOnly {
                 "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"), .product(name: "NIOTLS", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
-                .product(name: "X509", package: "swift-certificates"),
-                .product(name: "SwiftASN1", package: "swift-asn1"), .product(name: "Crypto", package: "swift-crypto"),
+                .product(name: "SwiftASN1", package: "swift-asn1"),
             ], path: "Sources/Network/TLS",
             swiftSettings: settings),
+        // The system's libcrypto: hashes, chain verification and certificate issuance. The client does not link it.
+        .target(name: "FlotillaCCrypto", path: "Sources/Crypto/CCrypto", linkerSettings: [.linkedLibrary("crypto")]),
+        .target(
+            name: "FlotillaHashing", dependencies: ["Bytes", "FlotillaCCrypto"], path: "Sources/Crypto/Hashing",
+            swiftSettings: settings),
+        .target(
+            name: "FlotillaOpenSSL", dependencies: ["FlotillaCCrypto", "FlotillaTLS", "Keyspace"],
+            path: "Sources/Crypto/OpenSSL", swiftSettings: settings),
         .testTarget(
             name: "TLSTests",
             dependencies: [
+                "Bytes", "FlotillaHashing", "FlotillaOpenSSL",
                 "FlotillaTLS", "Keyspace", .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ], swiftSettings: tests),
         // Generated protobuf and gRPC code (scripts/generate protos), committed.
         .target(
+            name: "FlotillaProtos", dependencies: [grpcCore, grpcProtobuf, protobuf],
+            path: "Sources/Network/Wire/Generated", swiftSettings: [.swiftLanguageMode(.v6)]),
+        // gRPC over HTTP/2, and the translation between protobuf and Keyspace.
+        .target(
             name: "Wire",
             dependencies: [
-                "FlotillaAuth", "FlotillaTLS",
+                "FlotillaAuth", "FlotillaProtos", "FlotillaTLS",
                 "Bytes", "Keyspace", "FlotillaTelemetry", grpcCore, grpcProtobuf, protobuf,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP2", package: "swift-nio-http2"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
-            ], path: "Sources/Network/Wire",
+            ], path: "Sources/Network/Wire", exclude: ["Generated"],
             swiftSettings: [.swiftLanguageMode(.v6)]),
         .target(
             name: "Client",
@@ -392,15 +391,15 @@ if !coreOnly {
             name: "FlotillaScripting",
             dependencies: [
                 "Bytes", "FlotillaCLua", "FlotillaDataModel", "FlotillaRESP", "Keyspace",
-                .product(name: "Crypto", package: "swift-crypto"),
+                "FlotillaHashing",
             ],
             path: "Sources/Scripting", exclude: ["CLua"], swiftSettings: settings),
         .target(
             name: "FlotillaServer",
             dependencies: [
                 "FlotillaScripting",
-                "FlotillaAuth", protobuf, .product(name: "Crypto", package: "swift-crypto"),
-                .product(name: "CryptoExtras", package: "swift-crypto"), "FlotillaDataModel",
+                "FlotillaAuth", protobuf, "FlotillaHashing",
+                "FlotillaDataModel",
                 "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
                 "RaftHost", "RaftLog",
@@ -436,7 +435,7 @@ if !coreOnly {
                 "FlotillaSharding",
                 logging,
             ], path: "Sources/Dashboard/Server",
-            swiftSettings: settings),
+            swiftSettings: unoptimized),
         .testTarget(
             name: "DashboardTests", dependencies: ["FlotillaDashboard", "FlotillaHTTPService"],
             swiftSettings: tests),
@@ -446,9 +445,18 @@ if !coreOnly {
             swiftSettings: settings),
         .systemLibrary(
             name: "FlotillaCYAML", path: "Sources/CLI/CYAML", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
+        // `flotilla kv` and the options of all client commands. Optimized for import, export and batch loops.
+        .target(
+            name: "FlotillaClientCommands",
+            dependencies: [
+                "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaDataModel", "FlotillaInspect",
+                "FlotillaInspectCommands", "FlotillaOpenSSL", "FlotillaTLS", "Keyspace", argumentParser,
+            ],
+            path: "Sources/CLI/Client", swiftSettings: settings),
         .target(
             name: "FlotillaCommands",
             dependencies: [
+                "FlotillaClientCommands", "FlotillaOpenSSL",
                 "FlotillaDataModel",
                 "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",
@@ -458,7 +466,7 @@ if !coreOnly {
                 "FlotillaRestoreCommands",
                 "FlotillaServer", "FlotillaSharding", "RaftLog", "Engines", "Keyspace", argumentParser, logging,
             ],
-            path: "Sources/CLI/Commands", swiftSettings: settings),
+            path: "Sources/CLI/Commands", swiftSettings: unoptimized),
         .executableTarget(
             name: "flotilla", dependencies: ["FlotillaCProcess", "FlotillaCommands"], path: "Sources/CLI/flotilla",
             swiftSettings: settings,
@@ -473,7 +481,10 @@ if !coreOnly {
             ]),
         .testTarget(
             name: "CommandTests",
-            dependencies: ["FlotillaBench", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands", argumentParser],
+            dependencies: [
+                "FlotillaBench", "FlotillaClientCommands", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands",
+                argumentParser,
+            ],
             swiftSettings: tests),
     ]
 }

@@ -1,4 +1,4 @@
-package import FlotillaTLS
+public import FlotillaTLS
 
 /// How a client encrypts its connections and identifies itself.
 ///
@@ -22,13 +22,21 @@ public struct ClientSecurity: Sendable {
     ///   - certificateFile: a client certificate whose common name is the user, followed by any intermediates.
     ///   - keyFile: the certificate's unencrypted key.
     public init(caFile: String, certificateFile: String? = nil, keyFile: String? = nil) throws(ClientError) {
+        try self.init(caFile: caFile, certificateFile: certificateFile, keyFile: keyFile, verifier: .builtIn)
+    }
+
+    /// Uses TLS with these PEM files and a chosen verifier. Import `FlotillaOpenSSL` and pass `.openSSL` if the
+    /// cluster's CAs use RSA-PSS or name constraints.
+    public init(
+        caFile: String, certificateFile: String? = nil, keyFile: String? = nil, verifier: CertificateVerifier
+    ) throws(ClientError) {
         var files: CertificateFiles = CertificateFiles(ca: caFile, own: nil)
         if let certificateFile, let keyFile {
             files.own = CertificateFiles.Pair(certificate: certificateFile, key: keyFile)
         } else if certificateFile != nil || keyFile != nil {
             throw ClientError(.invalidArgument, "a client certificate needs both a certificate file and a key file")
         }
-        do throws(TLSError) { outgoing = OutgoingSecurity(try CertificateStore(files)) } catch {
+        do throws(TLSError) { outgoing = OutgoingSecurity(try CertificateStore(files, verifier: verifier)) } catch {
             throw ClientError(.invalidArgument, error.description)
         }
     }

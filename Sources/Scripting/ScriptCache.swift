@@ -1,5 +1,5 @@
 internal import Bytes
-internal import Crypto
+internal import FlotillaHashing
 internal import FlotillaRESP
 internal import Synchronization
 
@@ -28,11 +28,7 @@ package final class ScriptCache: ScriptStore {
 
     package init() {}
 
-    package static func name(of source: [UInt8]) -> String {
-        var hash: Insecure.SHA1 = Insecure.SHA1()
-        source.withUnsafeBytes { hash.update(bufferPointer: $0) }
-        return Array(hash.finalize()).hexadecimal
-    }
+    package static func name(of source: [UInt8]) -> String { Hashing.sha1(source).hexadecimal }
 
     package func source(named name: String) -> [UInt8]? { state.withLock { $0.use(name) } }
     package func remove(_ name: String) { state.withLock { $0.remove(name) } }

@@ -1,4 +1,4 @@
-import FlotillaCommands
+import FlotillaClientCommands
 import Keyspace
 import Testing
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FlotillaClientCommands
 import FlotillaCommands
 import Testing
 

@@ -33,13 +33,13 @@ public enum ChildProgram {
         return path
     }
 
-    /// Runs `engine-crash-writer`; kills it after `seconds`, or once it has said `killAfterLines` lines.
+    /// Runs `test-tool engine`; kills it after `seconds`, or once it has said `killAfterLines` lines.
     public static func run(
         _ arguments: [String], environment: [String: String] = [:], seconds: Double = 60, killAfterLines: Int? = nil
     ) throws -> ChildOutcome {
         let process = Process()
-        process.executableURL = URL(fileURLWithPath: try path("engine-crash-writer"))
-        process.arguments = arguments
+        process.executableURL = URL(fileURLWithPath: try path("test-tool"))
+        process.arguments = ["engine"] + arguments
         // The runtime's own report of a crash takes seconds.
         process.environment = ProcessInfo.processInfo.environment
             .merging(["SWIFT_BACKTRACE": "enable=no"]) { $1 }.merging(environment) { $1 }

@@ -171,9 +171,9 @@ public struct DamageDrill: Sendable {
         var residentMax: Int
     }
 
-    /// Runs `snapshot-tool` and takes what it says on either stream.
+    /// Runs `test-tool snapshot` and takes what it says on either stream.
     private static func run(_ arguments: String...) throws -> Run {
-        let program = try ChildProgram.path("snapshot-tool")
+        let program = try ChildProgram.path("test-tool")
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { throw BrokenRule("no pipe: \(errno)") }
         defer { close(ends[0]) }
@@ -188,7 +188,7 @@ public struct DamageDrill: Sendable {
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
-        let words = ([program] + arguments).map { strdup($0) } + [nil]
+        let words = ([program, "snapshot"] + arguments).map { strdup($0) } + [nil]
         let variables = ProcessInfo.processInfo.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for text in words + variables { free(text) } }
         var child: pid_t = 0

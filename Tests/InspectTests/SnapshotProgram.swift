@@ -17,8 +17,8 @@ enum SnapshotProgram {
 
     static func run(_ arguments: [String]) throws -> Outcome {
         let process = Process()
-        process.executableURL = URL(fileURLWithPath: try ChildProgram.path("snapshot-tool"))
-        process.arguments = arguments
+        process.executableURL = URL(fileURLWithPath: try ChildProgram.path("test-tool"))
+        process.arguments = ["snapshot"] + arguments
         return try withScratchDirectory { scratch in
             // Files, because a pipe that nobody empties would block a talkative command.
             let paths = ["\(scratch)/out", "\(scratch)/err"]

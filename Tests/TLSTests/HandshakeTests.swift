@@ -1,3 +1,4 @@
+import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
 import Keyspace
@@ -24,47 +25,15 @@ import Testing
     }
 
     private func store(_ own: CertificateFiles.Pair?) throws -> CertificateStore {
-        try CertificateStore(CertificateFiles(ca: directory.ca.certificate, own: own))
+        try CertificateStore(CertificateFiles(ca: directory.ca.certificate, own: own), verifier: .openSSL)
     }
 
-    private func channel(_ setUp: (EmbeddedChannel) throws -> Void) throws -> EmbeddedChannel {
-        let channel = EmbeddedChannel()
-        try setUp(channel)
-        channel.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
-        return channel
-    }
-
-    private func close(_ channels: [EmbeddedChannel]) {
-        for channel in channels {
-            channel.close(promise: nil)
-            channel.embeddedEventLoop.advanceTime(by: .seconds(1))
-        }
-    }
-
-    /// Sends writes of many sizes, and returns the identity that the server sees.
     private func identity(
         of own: CertificateFiles.Pair?, at host: String = "db1", serving: CertificateFiles.Pair? = nil
     )
         throws -> ConnectionIdentity
     {
-        let server = try channel {
-            try ServerTLS(store(serving ?? directory.node), mode: .require).secure($0, for: .grpc)
-        }
-        let client = try channel { try OutgoingSecurity(store(own)).secure($0, to: Address(host: host, port: 1)) }
-        defer { close([server, client]) }
-        var (sent, received) = (ByteBuffer(), ByteBuffer())
-        for (index, size) in [9, 0, 100, 16_384, 1, 300_000, 5].enumerated() {
-            let bytes = ByteBuffer(repeating: UInt8(index), count: size)
-            sent.writeImmutableBuffer(bytes)
-            client.writeAndFlush(bytes, promise: nil)
-        }
-        while let request: ByteBuffer = try client.readOutbound() {
-            try server.writeInbound(request)
-            while let reply: ByteBuffer = try server.readOutbound() { try client.writeInbound(reply) }
-        }
-        while let bytes: ByteBuffer = try server.readInbound() { received.writeImmutableBuffer(bytes) }
-        #expect(received == sent)
-        return server.connectionIdentity
+        try handshake(from: store(own), to: store(serving ?? directory.node), at: host)
     }
 
     @Test func theCertificateDecidesTheIdentity() throws {

@@ -36,7 +36,7 @@ def children(process):
 def verify(tool, path, sealed):
     """Seconds, bytes, and the largest RssAnon of the child that reads, in KiB."""
     start = time.monotonic()
-    process = subprocess.Popen([tool, "verify", path, "-w", "json"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    process = subprocess.Popen([tool, "snapshot", "verify", path, "-w", "json"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     peak = 0
     while process.poll() is None:
         for child in children(process.pid):
@@ -52,7 +52,7 @@ def verify(tool, path, sealed):
 def scan(tool, path):
     """The same of a process that opens the directory, as `verify` does, and scans it."""
     start = time.monotonic()
-    words = subprocess.run([tool, "speed", path], check=True, capture_output=True, text=True).stdout.split()
+    words = subprocess.run([tool, "snapshot", "speed", path], check=True, capture_output=True, text=True).stdout.split()
     return time.monotonic() - start, int(words[0])
 
 
@@ -77,10 +77,10 @@ def main():
         for engine in options.engine or ["rocksdb", "lmdb", "sqlite"]:
             directory, snapshot = f"{root}/{engine}", f"{root}/{engine}-snapshot"
             subprocess.run(
-                [options.tool, "make", directory, "--engine", engine, "--keys", str(keys), "--value-bytes",
+                [options.tool, "snapshot", "make", directory, "--engine", engine, "--keys", str(keys), "--value-bytes",
                  str(options.value_bytes), "--batch", "1000", "--compacts"], check=True)
             subprocess.run(
-                [options.tool, "save", "--from", directory, "--out", snapshot], check=True, stdout=subprocess.DEVNULL)
+                [options.tool, "snapshot", "save", "--from", directory, "--out", snapshot], check=True, stdout=subprocess.DEVNULL)
             rows = []
             for number in range(options.runs + 1):
                 row = scan(options.tool, directory), verify(options.tool, directory, False), \

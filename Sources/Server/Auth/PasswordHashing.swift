@@ -1,11 +1,10 @@
-internal import Crypto
-internal import CryptoExtras
 package import FlotillaAuth
-internal import FoundationEssentials
+internal import FlotillaHashing
+internal import Keyspace
 
 /// Hashing takes about 100 ms, so it must not run on the event loop.
 extension PasswordHash {
-    /// The lowest count that swift-crypto accepts.
+    /// Also the minimum: a stored hash with fewer rounds matches no password.
     private static let defaultRounds: UInt32 = 210_000
     private static let keyBytes: Int = 32
 
@@ -14,16 +13,18 @@ extension PasswordHash {
 
     package init(password: [UInt8]) throws {
         self.init(rounds: Self.defaultRounds, salt: Self.randomSalt(), key: [])
-        key = try derive(password).withUnsafeBytes { Array($0) }
+        guard let key = derive(password) else { throw KvError(.invalidArgument, "the password can't be hashed") }
+        self.key = key
     }
 
-    /// `SymmetricKey` compares in constant time.
-    package func matches(_ password: [UInt8]) -> Bool { (try? derive(password)) == SymmetricKey(data: key) }
-
-    private func derive(_ password: [UInt8]) throws -> SymmetricKey {
-        try KDF.Insecure.PBKDF2.deriveKey(
-            from: password, salt: salt, using: .sha512, outputByteCount: Self.keyBytes, rounds: Int(rounds))
+    package func matches(_ password: [UInt8]) -> Bool {
+        derive(password).map { Hashing.constantTimeEqual($0, key) } ?? false
     }
 
-    private static func randomSalt() -> [UInt8] { SymmetricKey(size: .bits128).withUnsafeBytes { Array($0) } }
+    private func derive(_ password: [UInt8]) -> [UInt8]? {
+        guard rounds >= Self.defaultRounds else { return nil }
+        return Hashing.pbkdf2SHA512(password, salt: salt, rounds: rounds, size: Self.keyBytes)
+    }
+
+    private static func randomSalt() -> [UInt8] { Hashing.randomBytes(16) }
 }

@@ -1,8 +1,7 @@
 internal import Bytes
-internal import Crypto
 internal import Dispatch
 internal import FlotillaAuth
-internal import FoundationEssentials
+internal import FlotillaHashing
 internal import Keyspace
 internal import RaftHost
 internal import Synchronization
@@ -16,7 +15,7 @@ final class PasswordVerifier: Sendable {
     private static let busy: KvError = KvError(.busy, "too many logins are pending; retry", retryAfterMilliseconds: 500)
 
     private let table: Mutex<LoginTable<Completion>> = Mutex(LoginTable())
-    private let fingerprintKey: SymmetricKey = SymmetricKey(size: .bits256)
+    private let fingerprintKey: [UInt8] = Hashing.randomBytes(32)
     private let queue: DispatchQueue = DispatchQueue(label: "passwords")
 
     /// Calls `completion` once: before returning, or later on another thread.
@@ -30,7 +29,7 @@ final class PasswordVerifier: Sendable {
             writer.blob(hash.salt)
             writer.blob(credentials.password)
         }
-        let fingerprint: [UInt8] = Array(HMAC<SHA256>.authenticationCode(for: attempt, using: fingerprintKey))
+        let fingerprint = Hashing.hmacSHA256(attempt, key: fingerprintKey)
         let decision: LoginTable<Completion>.Decision = table.withLock {
             $0.begin(
                 fingerprint, user: stored == nil ? nil : credentials.user, address: address, now: HostClock.monotonic(),

@@ -1,5 +1,5 @@
-internal import Crypto
 internal import FlotillaAuth
+internal import FlotillaHashing
 internal import FlotillaTLS
 internal import FoundationEssentials
 internal import GRPCCore
@@ -17,7 +17,7 @@ final class AuthCalls: Sendable {
 
     init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
-    static func digest(of row: [UInt8]?) -> Data { Data(SHA256.hash(data: row ?? [])) }
+    static func digest(of row: [UInt8]?) -> Data { Data(Hashing.sha256(row ?? [])) }
 
     /// Reads the policy from a group's leader. Returns `nil` if its row equals `known`.
     func fetchPolicy(

@@ -15,6 +15,8 @@ enum FixtureStore {
         "archive-1", "exported-family-1", "identity-2", "node-directory-2", "record-1", "sync-mark-1",
         // Read by Tests/Acceptance/format_checks.py.
         "archive-1-ttl", "node-directory-3", "node-directory-4", "archive-2-ttl", "node-directory-5",
+        // Read by Tests/Acceptance/certificate_chain_checks.py.
+        "credentials-1",
     ]
 
     static func bytes(_ name: String) throws -> [UInt8] {

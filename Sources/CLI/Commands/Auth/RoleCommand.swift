@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaAuth
+import FlotillaClientCommands
 import FlotillaCommandSupport
 
 struct RoleCommand: AsyncParsableCommand {

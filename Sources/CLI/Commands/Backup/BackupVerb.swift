@@ -1,4 +1,5 @@
 import ArgumentParser
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaInspectCommands
 import FlotillaServer

@@ -1,6 +1,7 @@
 import ArgumentParser
 internal import Bytes
 import Client
+import FlotillaClientCommands
 import FlotillaCommandSupport
 internal import FlotillaDataModel
 import FlotillaInspect

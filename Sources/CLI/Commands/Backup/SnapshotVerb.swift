@@ -1,5 +1,6 @@
 import ArgumentParser
 import Engines
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaInspect
 import FlotillaInspectCommands

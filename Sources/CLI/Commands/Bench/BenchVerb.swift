@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaBench
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaEngineBench
 internal import Keyspace

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Engines
+import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaOpenSSL
 import FlotillaTLS
 import Keyspace
 
@@ -141,7 +143,7 @@ struct CertCommand: ParsableCommand {
 
         func run() throws {
             let path: String = location.directory.ca.certificate
-            let current: String = try location.authority().certificatePEM()
+            let current: String = try location.authority().certificatePEM
             let bundle: String = try CertificateAuthority.bundle(at: path)
             guard bundle != current else { throw TLSError("\(path) has only one CA; there is nothing to retire") }
             try CertificateWriter.save(certificates: bundle, as: path + ".old")

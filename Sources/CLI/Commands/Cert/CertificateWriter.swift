@@ -1,4 +1,5 @@
 import Engines
+import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
 import Glibc

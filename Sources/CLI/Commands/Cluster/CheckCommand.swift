@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import Engines
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
 import Keyspace

@@ -1,4 +1,5 @@
 import Client
+import FlotillaClientCommands
 import FlotillaSharding
 import Keyspace
 

@@ -1,4 +1,5 @@
 import Client
+import FlotillaClientCommands
 import FlotillaCommandSupport
 internal import FlotillaSharding
 import FoundationEssentials

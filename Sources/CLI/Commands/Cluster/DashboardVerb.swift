@@ -1,4 +1,5 @@
 import ArgumentParser
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaDashboard
 import FlotillaHTTPService
@@ -91,42 +92,5 @@ func startDashboard(_ options: DashboardOptions, logLevel: Logger.Level) async t
     do { return try await DashboardServer(options, version: ServerVersion.current, log: logger) } catch {
         ServerLog.report("\(error)")
         throw Exit.unavailable
-    }
-}
-
-extension Duration {
-    /// Rounded down; what is negative is none.
-    var milliseconds: UInt64 { UInt64(max(0, self / .milliseconds(1))) }
-}
-
-/// A duration as Go writes it: numbers with units one after another, as in "5s", "1m30s", "250ms".
-package struct GoDuration: ExpressibleByArgument, Equatable {
-    package var value: Duration
-
-    init(_ value: Duration) { self.value = value }
-
-    init?(argument: String) {
-        // Longer units first: "ms" is no "m".
-        let units: [(String, Double)] = [
-            ("ms", 1e-3), ("us", 1e-6), ("µs", 1e-6), ("ns", 1e-9), ("h", 3600), ("m", 60), ("s", 1),
-        ]
-        var rest = argument[...]
-        var seconds = 0.0
-        while !rest.isEmpty {
-            let number = rest.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
-            rest = rest.dropFirst(number.count)
-            guard let amount = Double(number), let (unit, factor) = units.first(where: { rest.hasPrefix($0.0) }) else {
-                return nil
-            }
-            seconds += amount * factor
-            rest = rest.dropFirst(unit.count)
-        }
-        guard !argument.isEmpty, seconds.isFinite, seconds < 1e9 else { return nil }
-        value = .seconds(seconds)
-    }
-
-    var defaultValueDescription: String {
-        let (seconds, attoseconds) = value.components
-        return attoseconds == 0 ? "\(seconds)s" : "\(Int(value / .milliseconds(1)))ms"
     }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import Client
+import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
 import Logging
@@ -35,7 +36,8 @@ struct LocalSecurity: Sendable {
         try renew(directory.client(Self.admin)) { try $0.issueClient(user: Self.admin, days: CertCommand.leafDays) }
         self.directory = directory
         client = try ClientSecurity(
-            caFile: directory.ca.certificate, certificateFile: directory.node.certificate, keyFile: directory.node.key)
+            caFile: directory.ca.certificate, certificateFile: directory.node.certificate, keyFile: directory.node.key,
+            verifier: .openSSL)
     }
 
     var passwordFile: String { "\(directory.path)/\(Self.admin).password" }
@@ -54,7 +56,8 @@ struct LocalSecurity: Sendable {
 
     func dashboardTLS() throws -> ServerTLS {
         let files: CertificateFiles = CertificateFiles(ca: directory.ca.certificate, own: directory.node)
-        return ServerTLS(try CertificateStore(files, log: SecurityLog(level: .warning)), mode: .require)
+        return ServerTLS(
+            try CertificateStore(files, verifier: .openSSL, log: SecurityLog(level: .warning)), mode: .require)
     }
 
     /// Appended to the printed `export` line.

@@ -1,46 +1,9 @@
 import ArgumentParser
 import Client
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FoundationEssentials
 internal import Keyspace
-
-/// A node that was asked, and what it said; nothing if it didn't answer.
-struct AskedNode {
-    var gid: GroupID
-    var number: Int
-    var address: String
-    var status: NodeStatus?
-    var askedAt = Date()
-    /// Why the TLS handshake or the authorization failed.
-    var refusal: String?
-    /// Why there is no status. A running node may lack the users and roles to authorize the call.
-    var failure: String?
-}
-
-extension ClusterOptions {
-    /// Prints refusals, because the node would otherwise just look offline.
-    func nodeStatuses(_ addresses: [String], gid: GroupID = .controller, exact: Bool = false) async -> [AskedNode] {
-        let client = makeStatusClient()
-        return await withTaskGroup(of: AskedNode.self) { group in
-            for (number, address) in addresses.enumerated() {
-                group.addTask {
-                    do throws(ClientError) {
-                        let status: NodeStatus = try await client.node(address, exact: exact)
-                        return AskedNode(gid: status.gid, number: number, address: address, status: status)
-                    } catch {
-                        let refusal: String? = error.code == .failedPrecondition ? error.message : nil
-                        return AskedNode(
-                            gid: gid, number: number, address: address, refusal: refusal, failure: error.message)
-                    }
-                }
-            }
-            var nodes: [AskedNode] = []
-            for await node in group { nodes.append(node) }
-            for refusal in Set(nodes.compactMap { $0.refusal }).sorted() { note("flotilla: " + refusal) }
-            return nodes.sorted { ($0.gid, $0.number) < ($1.gid, $1.number) }
-        }
-    }
-}
 
 extension [AskedNode] {
     /// Ends the command if a node refused it. `nodeStatuses` has printed the cause.

@@ -8,7 +8,9 @@ internal import Glibc
 internal import Keyspace
 import Logging
 
-extension EngineKind: ExpressibleByArgument {}
+extension EngineKind: ExpressibleByArgument {
+    public static var allValueStrings: [String] { durable.map(\.rawValue) }
+}
 extension ServerTLS.Mode: ExpressibleByArgument {}
 
 /// What both kinds of nodes are told, and how they run: until a signal, or until they can't.

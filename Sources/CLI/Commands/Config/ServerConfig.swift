@@ -1,4 +1,5 @@
 import ArgumentParser
+import FlotillaClientCommands
 import FlotillaCommandSupport
 
 /// Extends a server's command line with the settings of its environment and configuration file.

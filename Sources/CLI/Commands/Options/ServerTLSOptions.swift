@@ -1,5 +1,6 @@
 import ArgumentParser
 import FlotillaCommandSupport
+import FlotillaOpenSSL
 import FlotillaTLS
 import Keyspace
 import Logging
@@ -35,7 +36,7 @@ struct ServerTLSOptions: ParsableArguments {
     /// `nil` without TLS options.
     func load(mode: ServerTLS.Mode = .require, nodeAddress: Address? = nil, log: SecurityLog) throws -> ServerTLS? {
         guard let files else { return nil }
-        let store: CertificateStore = try CertificateStore(files, nodeAddress: nodeAddress, log: log)
+        let store = try CertificateStore(files, verifier: .openSSL, nodeAddress: nodeAddress, log: log)
         store.reloadOnHangup()
         return ServerTLS(store, mode: mode)
     }

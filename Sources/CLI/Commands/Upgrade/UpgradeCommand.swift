@@ -1,5 +1,6 @@
 import ArgumentParser
 import Client
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
 import Keyspace

@@ -1,3 +1,4 @@
+import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaSharding
 import Keyspace

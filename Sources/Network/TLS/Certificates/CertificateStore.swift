@@ -28,13 +28,17 @@ package final class CertificateStore: Sendable {
 
     let log: SecurityLog?
     private let files: CertificateFiles
+    private let verifier: CertificateVerifier
     private let nodeAddress: Address?
     private let state: Mutex<State>
 
     /// - Parameter nodeAddress: if given, only a node certificate that is valid for this address is accepted.
-    package init(_ files: CertificateFiles, nodeAddress: Address? = nil, log: SecurityLog? = nil) throws(TLSError) {
-        let loaded: LoadedCertificates = try Self.load(LoadedCertificates.Source(files), nodeAddress)
+    package init(
+        _ files: CertificateFiles, verifier: CertificateVerifier, nodeAddress: Address? = nil, log: SecurityLog? = nil
+    ) throws(TLSError) {
+        let loaded: LoadedCertificates = try Self.load(LoadedCertificates.Source(files), verifier, nodeAddress)
         self.files = files
+        self.verifier = verifier
         self.nodeAddress = nodeAddress
         self.log = log
         state = Mutex(State(loaded: loaded))
@@ -47,7 +51,8 @@ package final class CertificateStore: Sendable {
         state.withLock { state in
             Status(
                 certificateExpiry: state.loaded.chain.map(\.notAfter).min() ?? 0,
-                caExpiry: state.loaded.authorities.map(\.notAfter).min() ?? 0, isReloadFailing: state.failure != nil)
+                caExpiry: state.loaded.authorities.summaries.map(\.notAfter).min() ?? 0,
+                isReloadFailing: state.failure != nil)
         }
     }
 
@@ -62,10 +67,10 @@ package final class CertificateStore: Sendable {
         }
     }
 
-    private static func load(_ source: LoadedCertificates.Source, _ node: Address?) throws(TLSError)
-        -> LoadedCertificates
-    {
-        let loaded: LoadedCertificates = try LoadedCertificates(source)
+    private static func load(
+        _ source: LoadedCertificates.Source, _ verifier: CertificateVerifier, _ node: Address?
+    ) throws(TLSError) -> LoadedCertificates {
+        let loaded: LoadedCertificates = try LoadedCertificates(source, verifier: verifier)
         if let node { try loaded.validate(asNodeAt: node) }
         return loaded
     }
@@ -81,10 +86,11 @@ package final class CertificateStore: Sendable {
     private func reload(isForced: Bool) {
         do throws(TLSError) {
             let source: LoadedCertificates.Source = try LoadedCertificates.Source(files)
-            guard isForced || source != current.source else { return state.withLock { $0.failure = nil } }
-            let loaded: LoadedCertificates = try Self.load(source, nodeAddress)
+            let isOutdated = source != current.source || CertificateSummary.now >= current.authorities.nextChange
+            guard isForced || isOutdated else { return state.withLock { $0.failure = nil } }
+            let loaded: LoadedCertificates = try Self.load(source, verifier, nodeAddress)
             state.withLock { ($0.loaded, $0.failure, $0.nextExpiryWarning) = (loaded, nil, 0) }
-            log?.info("reloaded the TLS certificates; trusted CAs: \(loaded.authorities.count)")
+            log?.info("reloaded the TLS certificates; trusted CAs: \(loaded.authorities.summaries.count)")
         } catch {
             let previous: TLSError? = state.withLock { exchange(&$0.failure, with: error) }
             if isForced || previous != error { log?.warning("keeping the previous TLS certificates: \(error)") }
@@ -95,7 +101,8 @@ package final class CertificateStore: Sendable {
         let now: Int = CertificateSummary.now
         guard let log, state.withLock({ now >= $0.nextExpiryWarning }) else { return }
         let loaded: LoadedCertificates = current
-        for (path, certificates) in [(files.own?.certificate ?? "", loaded.chain), (files.ca, loaded.authorities)] {
+        let lists = [(files.own?.certificate ?? "", loaded.chain), (files.ca, loaded.authorities.summaries)]
+        for (path, certificates) in lists {
             guard let due: CertificateSummary = certificates.first(where: { $0.expiresSoon(at: now) }) else { continue }
             let problem: String = due.validityProblem(at: now) ?? "expires on \(due.expiryText); renew it"
             log.warning("a certificate in \(path) \(problem)")

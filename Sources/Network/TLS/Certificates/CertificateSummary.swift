@@ -1,34 +1,31 @@
 internal import FoundationEssentials
 package import Keyspace
-internal import NIOCore
 internal import NIOSSL
 internal import SwiftASN1
-internal import X509
 
 /// The fields of a certificate that Flotilla acts on. Fields that can't be parsed count as absent.
 package struct CertificateSummary: Sendable {
     package static let nodeCommonName: String = "flotilla-node"
+    /// The start of the common name of a CA from `flotilla cert create-ca`.
+    package static let generatedCAPrefix: String = "Flotilla CA "
 
     /// `nil` unless the subject has exactly one.
-    package private(set) var commonName: String?
-    package private(set) var hosts: [String] = []
-    package private(set) var isCA: Bool = false
+    package let commonName: String?
+    package let hosts: [String]
+    package let isCA: Bool
     /// Unix seconds.
     package let notBefore: Int
     package let notAfter: Int
-    private var hasNodeUsages: Bool = false
+    private let hasNodeUsages: Bool
 
     init(_ certificate: NIOSSLCertificate) {
         (notBefore, notAfter) = (certificate.notValidBefore, certificate.notValidAfter)
-        guard let parsed: Certificate = try? Certificate(derEncoded: certificate.toDERBytes()) else { return }
-        let names: [RelativeDistinguishedName.Attribute] = parsed.subject.flatMap { $0 }
-            .filter { $0.type == .RDNAttributeType.commonName }
-        if names.count == 1 { commonName = String(names[0].value) }
-        if case .isCertificateAuthority? = try? parsed.extensions.basicConstraints { isCA = true }
-        if let usages: ExtendedKeyUsage = try? parsed.extensions.extendedKeyUsage {
-            hasNodeUsages = usages.contains(.serverAuth) && usages.contains(.clientAuth)
-        }
-        hosts = (try? parsed.extensions.subjectAlternativeNames)?.compactMap(Self.host) ?? []
+        let names = certificate.subjectName.filter { $0.type == .commonName }
+        commonName = names.count == 1 ? names[0].value : nil
+        let extensions = CertificateExtensions(certificate: (try? certificate.toDERBytes()) ?? [])
+        (isCA, hosts) = (extensions.isCA, extensions.hosts)
+        hasNodeUsages = Set(extensions.usages)
+            .isSuperset(of: [CertificateExtensions.serverAuth, CertificateExtensions.clientAuth])
     }
 
     package static func read(_ path: String) throws(TLSError) -> [CertificateSummary] {
@@ -59,13 +56,11 @@ package struct CertificateSummary: Sendable {
 
     private static func text(_ seconds: Int) -> String { Date(timeIntervalSince1970: Double(seconds)).ISO8601Format() }
 
-    private static func host(_ name: GeneralName) -> String? {
-        switch name {
-        // The names appear in log lines.
-        case .dnsName(let host): host.utf8.allSatisfy { (0x21...0x7E).contains($0) } ? host : nil
-        case .ipAddress(let address):
-            try? SocketAddress(packedIPAddress: ByteBuffer(bytes: address.bytes), port: 0).ipAddress
-        default: nil
-        }
+    /// Whether a DNS name of the certificate matches. A wildcard stands for the whole first label.
+    func names(host: String) -> Bool {
+        func normalized(_ name: String) -> String { name.dropLast(name.hasSuffix(".") ? 1 : 0).lowercased() }
+        let host = normalized(host)
+        let wildcard = host.firstIndex(of: ".").map { "*\(host[$0...])" }
+        return hosts.map(normalized).contains { $0 == host || $0 == wildcard }
     }
 }

@@ -20,34 +20,36 @@ struct LoadedCertificates: Sendable {
     }
 
     let source: Source
-    let authorities: [CertificateSummary]
+    let authorities: TrustedAuthorities
     /// The endpoint's own certificate first; empty if it has none.
+    let own: [NIOSSLCertificate]
     let chain: [CertificateSummary]
     let client: NIOSSLContext
+    /// For hosts that `PeerVerification` matches itself.
+    let clientWithoutHostCheck: NIOSSLContext
     let grpcServer: NIOSSLContext
     /// For HTTP/1.1 and Redis, which need no ALPN.
     let server: NIOSSLContext
 
-    init(_ source: Source) throws(TLSError) {
-        let roots: [NIOSSLCertificate] = try source.ca.certificates()
-        let own: [NIOSSLCertificate] = try source.certificate?.certificates() ?? []
+    init(_ source: Source, verifier: CertificateVerifier) throws(TLSError) {
+        authorities = try TrustedAuthorities(source.ca, verifier: verifier)
+        own = try source.certificate?.certificates() ?? []
         let path: String = source.certificate?.path ?? source.ca.path
         self.source = source
-        authorities = roots.map(CertificateSummary.init)
         chain = own.map(CertificateSummary.init)
         if let problem: String = chain.first?.validityProblem() {
             throw TLSError("the certificate in \(path) \(problem)")
         }
-        let problems: [String] = authorities.compactMap { $0.validityProblem() }
-        if problems.count == roots.count { throw TLSError("the CA certificate in \(source.ca.path) \(problems[0])") }
 
         var configuration: TLSConfiguration = Self.baseConfiguration
-        configuration.trustRoots = .certificates(roots)
+        configuration.trustRoots = .certificates(authorities.roots)
         configuration.certificateChain = own.map { .certificate($0) }
         if let key: PEMFile = source.key { configuration.privateKey = .privateKey(try key.privateKey()) }
         do {
             configuration.applicationProtocols = ["h2"]
             client = try NIOSSLContext(configuration: configuration)
+            configuration.certificateVerification = .noHostnameVerification
+            clientWithoutHostCheck = try NIOSSLContext(configuration: configuration)
             configuration.certificateVerification = .optionalVerification
             grpcServer = try NIOSSLContext(configuration: configuration)
             configuration.applicationProtocols = []
@@ -77,18 +79,30 @@ struct LoadedCertificates: Sendable {
 
     var isNode: Bool { chain.first?.identity == .node }
 
-    func clientHandler(for endpoint: Address) throws -> NIOSSLClientHandler {
-        // SNI carries no IP addresses. Without a name, NIOSSL verifies the socket's address.
-        let isNumeric: Bool = (try? SocketAddress(ipAddress: endpoint.host, port: 0)) != nil
-        return try NIOSSLClientHandler(context: client, serverHostname: isNumeric ? nil : endpoint.host)
+    /// Whether all CAs come from `flotilla cert`, which issues no intermediates.
+    var isGenerated: Bool {
+        own.count <= 1
+            && authorities.summaries.allSatisfy {
+                $0.commonName?.hasPrefix(CertificateSummary.generatedCAPrefix) == true
+            }
     }
 
     /// Runs a handshake with itself in memory, so that the certificate meets the same verifier as at a peer.
     func validate(asNodeAt endpoint: Address) throws(TLSError) {
         let subject: String = "the certificate in \(source.certificate?.path ?? "")"
         guard isNode else { throw TLSError("\(subject) \(HandshakeDiagnosis.notANode)") }
-        let caller: EmbeddedChannel = EmbeddedChannel()
-        let listener: EmbeddedChannel = EmbeddedChannel(handler: NIOSSLServerHandler(context: grpcServer))
+        let asServer = PeerVerification(self, dialed: endpoint, subject: subject)
+        let asClient = PeerVerification(self, dialed: nil, subject: subject)
+        let caller = EmbeddedChannel()
+        let listener = EmbeddedChannel(handler: asClient.serverHandler(for: .grpc))
+        var running = asServer
+        func deliver(_ bytes: ByteBuffer, to channel: EmbeddedChannel) throws {
+            running = channel === caller ? asServer : asClient
+            try channel.writeInbound(bytes)
+            // A custom verifier's result arrives through the event loop.
+            channel.embeddedEventLoop.run()
+            try channel.throwIfErrorCaught()
+        }
         defer {
             for channel in [caller, listener] {
                 channel.close(promise: nil)
@@ -96,7 +110,7 @@ struct LoadedCertificates: Sendable {
             }
         }
         do {
-            try caller.pipeline.syncOperations.addHandler(clientHandler(for: endpoint))
+            try caller.pipeline.syncOperations.addHandler(asServer.clientHandler())
             let address: SocketAddress =
                 try (try? SocketAddress(ipAddress: endpoint.numericHost, port: 0))
                 ?? SocketAddress(ipAddress: "0.0.0.0", port: 0)
@@ -105,13 +119,12 @@ struct LoadedCertificates: Sendable {
                 channel.connect(to: address, promise: nil)
             }
             while let request: ByteBuffer = try caller.readOutbound() {
-                try listener.writeInbound(request)
-                while let reply: ByteBuffer = try listener.readOutbound() { try caller.writeInbound(reply) }
+                try deliver(request, to: listener)
+                while let reply: ByteBuffer = try listener.readOutbound() { try deliver(reply, to: caller) }
             }
         } catch {
-            let diagnosis: HandshakeDiagnosis = HandshakeDiagnosis(
-                subject: subject, certificate: chain.first, caPath: source.ca.path, host: endpoint.host)
-            throw TLSError(diagnosis.cause(of: error) ?? "\(subject) can't be used: \(error)")
+            throw TLSError(running.cause(of: error, peer: own.first) ?? "\(subject) can't be used: \(error)")
         }
+        if let refusal = asServer.refusal(of: chain.first) { throw TLSError(refusal) }
     }
 }

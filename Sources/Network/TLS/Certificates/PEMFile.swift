@@ -1,15 +1,24 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import NIOSSL
+internal import SwiftASN1
 
 /// The content of a PEM file, without byte order marks, indentation, blank lines and carriage returns.
-struct PEMFile: Equatable {
+package struct PEMFile: Equatable, Sendable {
+    package struct Entry {
+        let certificate: NIOSSLCertificate
+        let der: [UInt8]
+        package let summary: CertificateSummary
+
+        package var pem: String { PEMDocument(type: "CERTIFICATE", derBytes: der).pemString + "\n" }
+    }
+
     private static let bytesMax: Int = 4 << 20
 
     let path: String
     let text: String
 
-    init(_ path: String) throws(TLSError) {
+    package init(_ path: String) throws(TLSError) {
         var status: stat = stat()
         guard stat(path, &status) == 0, access(path, R_OK) == 0 else {
             throw TLSError("can't read \(path): \(String(cString: strerror(errno)))")
@@ -39,12 +48,33 @@ struct PEMFile: Equatable {
         return found
     }
 
-    func privateKey() throws(TLSError) -> NIOSSLPrivateKey {
+    /// Never empty.
+    package func entries() throws(TLSError) -> [Entry] {
+        try certificates().map { certificate throws(TLSError) in
+            guard let der = try? certificate.toDERBytes() else { throw TLSError("\(path) has a malformed certificate") }
+            return Entry(certificate: certificate, der: der, summary: CertificateSummary(certificate))
+        }
+    }
+
+    package func unencryptedKeyText() throws(TLSError) -> String {
         guard !text.contains("BEGIN ENCRYPTED"), !text.contains(",ENCRYPTED") else {
             throw TLSError("the key in \(path) is encrypted; remove its passphrase with `openssl pkey`")
         }
-        guard !text.isEmpty, let key: NIOSSLPrivateKey = try? NIOSSLPrivateKey(bytes: Array(text.utf8), format: .pem)
-        else { throw TLSError("\(path) contains no PEM private key; give an RSA, ECDSA or Ed25519 key") }
+        guard text.contains("PRIVATE KEY-----") else {
+            throw TLSError("\(path) contains no PEM private key; give an RSA, ECDSA or Ed25519 key")
+        }
+        return text
+    }
+
+    func privateKey() throws(TLSError) -> NIOSSLPrivateKey {
+        let bytes = Array(try unencryptedKeyText().utf8)
+        guard let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) else {
+            throw TLSError(
+                """
+                the key in \(path) is damaged or of an unsupported type, such as RSA-PSS or Ed448; give a plain RSA, \
+                ECDSA or Ed25519 key
+                """)
+        }
         return key
     }
 }

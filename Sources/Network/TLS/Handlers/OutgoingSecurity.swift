@@ -35,7 +35,7 @@ package struct OutgoingSecurity: Sendable, CustomReflectable {
     /// there as a `TLSError`.
     package func secure(_ channel: any Channel, to endpoint: Address) throws {
         guard let certificates else { return }
-        try channel.pipeline.syncOperations.addHandlers(
-            certificates.current.clientHandler(for: endpoint), TLSSession(certificates, dialed: endpoint))
+        let session = TLSSession(certificates, dialed: endpoint)
+        try channel.pipeline.syncOperations.addHandlers(session.startVerification().clientHandler(), session)
     }
 }

@@ -30,6 +30,7 @@ final class TLSAcceptor: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
+        session.onEstablished = nil
         deadline.take()?.cancel()
         tls.handshakeEnded(context.channel)
     }
@@ -45,11 +46,25 @@ final class TLSAcceptor: ChannelInboundHandler, RemovableChannelHandler {
         }
         received += bytes.readableBytes
         context.fireChannelRead(data)
-        if session.identity != nil, !isRefused {
+        if session.identity == .plaintext, !isRefused {
             context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
         } else if received > Self.bytesMax {
-            context.close(promise: nil)
+            if isRefused { return context.close(promise: nil) }
+            afterVerification(context) { if self.session.identity == nil { context.close(promise: nil) } }
         }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard event as? ChannelEvent == .inputClosed, session.identity == nil else {
+            return context.fireUserInboundEventTriggered(event)
+        }
+        afterVerification(context) { context.fireUserInboundEventTriggered(event) }
+    }
+
+    /// NIOSSL takes a custom verifier's result in a later task of the event loop. Requests and the end of the input can
+    /// arrive before that, and must not count against the handshake.
+    private func afterVerification(_ context: ChannelHandlerContext, _ task: @escaping () -> Void) {
+        context.eventLoop.assumeIsolated().execute(task)
     }
 
     private func startDeadline(_ channel: any Channel) {
@@ -60,8 +75,11 @@ final class TLSAcceptor: ChannelInboundHandler, RemovableChannelHandler {
     private func startTLS(_ context: ChannelHandlerContext) {
         startDeadline(context.channel)
         tls.handshakeBegan(context.channel)
-        let loaded: LoadedCertificates = tls.certificates.current
-        let handler: NIOSSLServerHandler = .init(context: service == .grpc ? loaded.grpcServer : loaded.server)
+        // The removal waits too, because a removed handler can no longer forward a deferred event.
+        session.onEstablished = { [self] in
+            afterVerification(context) { context.pipeline.syncOperations.removeHandler(self, promise: nil) }
+        }
+        let handler = session.startVerification().serverHandler(for: service)
         do { try context.pipeline.syncOperations.addHandler(handler, position: .after(self)) } catch {
             context.close(promise: nil)
         }

@@ -21,16 +21,27 @@ final class TLSSession: ChannelDuplexHandler {
 
     /// `nil` until the handshake completes or the connection turns out to be plaintext.
     private(set) var identity: ConnectionIdentity?
+    var onEstablished: (() -> Void)?
     private let store: CertificateStore
     /// `nil` in a server.
     private let dialed: Address?
+    /// `nil` on a plaintext connection.
+    private var verification: PeerVerification?
     private var writes: CircularBuffer<Write> = CircularBuffer()
     private var context: ChannelHandlerContext?
 
     init(_ store: CertificateStore, dialed: Address?) { (self.store, self.dialed) = (store, dialed) }
 
+    /// Starts verifying the peer with the current certificates. The caller installs the result's NIOSSL handler.
+    func startVerification() -> PeerVerification {
+        let verification = PeerVerification(store.current, dialed: dialed)
+        self.verification = verification
+        return verification
+    }
+
     func establish(_ identity: ConnectionIdentity) {
         self.identity = identity
+        onEstablished.take()?()
         if let context { flush(context: context) }
     }
 
@@ -46,15 +57,11 @@ final class TLSSession: ChannelDuplexHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .handshakeCompleted? = event as? TLSUserEvent else {
+        guard case .handshakeCompleted? = event as? TLSUserEvent, let verification else {
             return context.fireUserInboundEventTriggered(event)
         }
-        let peer: CertificateSummary? = peerCertificate(context)
-        // A resumed session skips verification, and may outlive its certificate.
-        if let problem: String = peer?.validityProblem() { return fail("its certificate \(problem)", context) }
-        if dialed != nil, store.current.isNode, peer?.identity != .node {
-            return fail("its certificate \(HandshakeDiagnosis.notANode)", context)
-        }
+        let peer = peerCertificate(context).map(CertificateSummary.init)
+        if let refusal = verification.refusal(of: peer) { return fail(refusal, context) }
         establish(peer?.identity ?? .anonymous)
     }
 
@@ -63,10 +70,9 @@ final class TLSSession: ChannelDuplexHandler {
         if case .uncleanShutdown? = error as? NIOSSLError { return }
         // In TLS 1.3 a client learns only after its handshake that its certificate was rejected.
         guard identity == nil || dialed != nil else { return context.fireErrorCaught(error) }
-        let diagnosis: HandshakeDiagnosis = HandshakeDiagnosis(
-            subject: "its certificate", certificate: identity == nil ? peerCertificate(context) : nil,
-            caPath: store.current.source.ca.path, host: dialed?.host)
-        guard let cause: String = diagnosis.cause(of: error) else { return context.fireErrorCaught(error) }
+        guard let cause = verification?.cause(of: error, peer: identity == nil ? peerCertificate(context) : nil) else {
+            return context.fireErrorCaught(error)
+        }
         fail(cause, context)
     }
 
@@ -111,8 +117,8 @@ final class TLSSession: ChannelDuplexHandler {
         return merged
     }
 
-    private func peerCertificate(_ context: ChannelHandlerContext) -> CertificateSummary? {
-        (try? context.pipeline.syncOperations.nioSSL_peerCertificate()).map(CertificateSummary.init)
+    private func peerCertificate(_ context: ChannelHandlerContext) -> NIOSSLCertificate? {
+        try? context.pipeline.syncOperations.nioSSL_peerCertificate()
     }
 
     private func fail(_ cause: String, _ context: ChannelHandlerContext) {

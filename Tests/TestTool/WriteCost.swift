@@ -8,7 +8,7 @@ import RaftLog
 /// What a put costs the replica that leads, without network, other replicas and threads: the driver, the log, the machine
 /// and the engine, one after the other in one thread.
 ///
-///     write-cost ENGINE [WRITES] [BATCH] [VALUE-BYTES] [SESSIONS]
+///     test-tool write-cost ENGINE [WRITES] [BATCH] [VALUE-BYTES] [SESSIONS]
 ///
 /// Prints one line of JSON. Allocations are counted if scripts/benchmarks/allocation-counter.c is preloaded; syncs
 /// are left out, since they cost time and nothing else.
@@ -168,12 +168,14 @@ private struct Replica {
     }
 }
 
-do {
-    let figures = try WriteCost(Array(CommandLine.arguments.dropFirst())).run()
-    let encoder = JSONEncoder()
-    encoder.outputFormatting = .sortedKeys
-    print(String(decoding: try encoder.encode(figures), as: UTF8.self))
-} catch {
-    FileHandle.standardError.write(Data("write-cost: \(error)\n".utf8))
-    exit(1)
+func runWriteCost(_ arguments: [String]) {
+    do {
+        let figures = try WriteCost(arguments).run()
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        print(String(decoding: try encoder.encode(figures), as: UTF8.self))
+    } catch {
+        FileHandle.standardError.write(Data("write-cost: \(error)\n".utf8))
+        exit(1)
+    }
 }

@@ -1,11 +1,12 @@
 import ArgumentParser
-import Client
+package import Client
 import FlotillaCommandSupport
+import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
 
 /// The TLS and login options of every subcommand that connects to a cluster.
-struct ClientSecurityOptions: ParsableArguments {
+package struct ClientSecurityOptions: ParsableArguments {
     @Option(
         help: "Use TLS with ca.crt and client.USER.crt from this directory (default: FLOTILLA_CERTS_DIR).",
         transform: ArgumentText.plain)
@@ -24,11 +25,13 @@ struct ClientSecurityOptions: ParsableArguments {
     var passwordFile: String?
 
     /// Set by `validate`, so that the files are read once.
-    private(set) var security: ClientSecurity = .plaintext
+    package private(set) var security: ClientSecurity = .plaintext
 
     private enum CodingKeys: CodingKey { case certsDir, tlsCa, tlsCert, tlsKey, user, passwordFile }
 
-    mutating func validate() throws {
+    package init() {}
+
+    package mutating func validate() throws {
         do { security = try load() } catch let error as ClientError { throw ValidationError(error.message) }
     }
 
@@ -51,7 +54,7 @@ struct ClientSecurityOptions: ParsableArguments {
             (certificate, key) = (pair?.certificate, pair?.key)
         }
         if let name, password == nil { try Self.require(certificate, identifies: name) }
-        let tls: ClientSecurity = try ClientSecurity(caFile: ca, certificateFile: certificate, keyFile: key)
+        let tls = try ClientSecurity(caFile: ca, certificateFile: certificate, keyFile: key, verifier: .openSSL)
         guard let password else { return tls }
         return try tls.authenticating(user: name ?? CertificateDirectory.defaultUser, password: password)
     }
@@ -75,6 +78,6 @@ struct ClientSecurityOptions: ParsableArguments {
 }
 
 /// `nil` if the variable is unset or empty.
-func environmentValue(_ name: String) -> String? {
+package func environmentValue(_ name: String) -> String? {
     ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
 }

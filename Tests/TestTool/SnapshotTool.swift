@@ -11,7 +11,7 @@ import Keyspace
 
 struct SnapshotTool: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "snapshot-tool", subcommands: SnapshotCommands.all + [Save.self, Make.self, Speed.self])
+        commandName: "snapshot", subcommands: SnapshotCommands.all + [Save.self, Make.self, Speed.self])
 
     struct Save: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Save a stopped node's groups.")
@@ -19,7 +19,7 @@ struct SnapshotTool: ParsableCommand {
         @Option var out: String
         @Option var group: GroupID?
 
-        func run() throws { try SaveStopped.run(from: from, out: out, gid: group, madeBy: "snapshot-tool") }
+        func run() throws { try SaveStopped.run(from: from, out: out, gid: group, madeBy: "test-tool") }
     }
 }
 
@@ -77,7 +77,9 @@ extension SnapshotTool {
     }
 }
 
-// As the program does: a reader of our output that goes away is no reason to die with a signal.
-signal(SIGPIPE, SIG_IGN)
-ProcessEnd.goes { _exit($0) }
-SnapshotTool.main()
+func runSnapshotCommand(_ arguments: [String]) {
+    // As the program does: a reader of our output that goes away is no reason to die with a signal.
+    signal(SIGPIPE, SIG_IGN)
+    ProcessEnd.goes { _exit($0) }
+    SnapshotTool.main(arguments)
+}

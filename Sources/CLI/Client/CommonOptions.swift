@@ -1,33 +1,35 @@
-import ArgumentParser
-import Client
-import FlotillaCommandSupport
+package import ArgumentParser
+package import Client
+package import FlotillaCommandSupport
 import FoundationEssentials
 
-struct ClusterOptions: ParsableArguments {
+package struct ClusterOptions: ParsableArguments {
     @Option(
         help: "The controllers' addresses, HOST:PORT,… (default: FLOTILLA_ENDPOINTS, else localhost:50051 to 50053).")
-    var endpoints: String?
+    package var endpoints: String?
 
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
-    var format: OutputFormat = .table
+    package var format: OutputFormat = .table
 
     @Option(help: "Give up after this many seconds, greater than 0.")
-    var timeout: Double = 10
+    package var timeout: Double = 10
 
     @OptionGroup(title: "Security") var credentials: ClientSecurityOptions
 
-    var security: ClientSecurity { credentials.security }
+    package var security: ClientSecurity { credentials.security }
 
-    func validate() throws {
+    package init() {}
+
+    package func validate() throws {
         _ = try controllerAddresses(endpoints, "--endpoints")
         try require("--timeout", positiveSeconds: timeout)
     }
 
-    var addresses: [String] { (try? controllerAddresses(endpoints, "--endpoints")) ?? [] }
+    package var addresses: [String] { (try? controllerAddresses(endpoints, "--endpoints")) ?? [] }
 
     private var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
 
-    func makeClient(streamsPerNode: Int = 1, followerReads: Bool = false) -> FlotillaClient {
+    package func makeClient(streamsPerNode: Int = 1, followerReads: Bool = false) -> FlotillaClient {
         var options = FlotillaClient.Options()
         options.deadline = deadline
         options.security = security
@@ -38,16 +40,16 @@ struct ClusterOptions: ParsableArguments {
         return FlotillaClient(endpoints: addresses, options: options)
     }
 
-    func makeController() -> ControllerClient {
+    package func makeController() -> ControllerClient {
         ControllerClient(endpoints: addresses, deadline: deadline, security: security)
     }
 
-    func makeStatusClient() -> StatusClient { StatusClient(security: security) }
+    package func makeStatusClient() -> StatusClient { StatusClient(security: security) }
 }
 
 /// The controllers that an option names, or FLOTILLA_ENDPOINTS, or a cluster on this machine. An option that is there and
 /// names nobody is a slip, and must not ask another cluster.
-func controllerAddresses(_ given: String?, _ option: String) throws(ValidationError) -> [String] {
+package func controllerAddresses(_ given: String?, _ option: String) throws(ValidationError) -> [String] {
     if let given { return try addressList(given, option) }
     if let variable = ProcessInfo.processInfo.environment["FLOTILLA_ENDPOINTS"], !variable.isEmpty {
         return try addressList(variable, "FLOTILLA_ENDPOINTS")
@@ -56,7 +58,7 @@ func controllerAddresses(_ given: String?, _ option: String) throws(ValidationEr
 }
 
 extension ClientError {
-    var exitCode: ExitCode {
+    package var exitCode: ExitCode {
         switch code {
         case .invalidArgument, .failedPrecondition, .noSpace, .internal: Exit.failed
         case .notFound: Exit.notFound
@@ -67,7 +69,7 @@ extension ClientError {
 }
 
 /// Runs a verb; an error becomes one line and its exit code.
-func report<Result>(_ body: () async throws(ClientError) -> Result) async throws -> Result {
+package func report<Result>(_ body: () async throws(ClientError) -> Result) async throws -> Result {
     do throws(ClientError) { return try await body() } catch {
         note("flotilla: \(error.message)")
         throw error.exitCode
@@ -75,7 +77,7 @@ func report<Result>(_ body: () async throws(ClientError) -> Result) async throws
 }
 
 /// A value in JSON: bytes that are not UTF-8 go under another name, in Base64.
-struct JSONObject: Encodable {
+package struct JSONObject: Encodable {
     private var members: [(String, any Encodable)] = []
 
     struct Key: CodingKey {
@@ -86,9 +88,11 @@ struct JSONObject: Encodable {
         init?(intValue: Int) { nil }
     }
 
-    mutating func set(_ name: String, _ value: any Encodable) { members.append((name, value)) }
+    package init() {}
 
-    mutating func setBytes(_ name: String, _ bytes: [UInt8]) {
+    package mutating func set(_ name: String, _ value: any Encodable) { members.append((name, value)) }
+
+    package mutating func setBytes(_ name: String, _ bytes: [UInt8]) {
         if let text = String(validating: bytes, as: UTF8.self) {
             set(name, text)
         } else {
@@ -96,14 +100,14 @@ struct JSONObject: Encodable {
         }
     }
 
-    func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: Key.self)
         for (name, value) in members { try container.encode(value, forKey: Key(name)) }
     }
 }
 
 /// Columns as wide as their widest cell.
-func tableText(_ header: [String], _ rows: [[String]]) -> String {
+package func tableText(_ header: [String], _ rows: [[String]]) -> String {
     let widths = header.indices.map { column in
         max(header[column].count, rows.map { $0.indices.contains(column) ? $0[column].count : 0 }.max() ?? 0)
     }

@@ -1,10 +1,10 @@
-import ArgumentParser
+package import ArgumentParser
 import Client
 import FlotillaCommandSupport
 internal import Keyspace
 
-struct KvVerb: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+package struct KvVerb: AsyncParsableCommand {
+    package static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Read and write keys.",
         discussion: """
             Keys and values are arbitrary bytes. If one starts with a dash, put -- before the arguments: flotilla \
@@ -14,6 +14,8 @@ struct KvVerb: AsyncParsableCommand {
             Get.self, Put.self, Append.self, Delete.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
             TTL.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
         ])
+
+    package init() {}
 
     struct Get: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

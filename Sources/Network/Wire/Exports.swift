@@ -1,0 +1,2 @@
+// Programs use the generated messages and services through `import Wire`.
+@_exported public import FlotillaProtos
