@@ -273,7 +273,7 @@ def auth_needs_tls(engine):
         require(code == 1 and "need TLS" in error, error)
 
 
-@check(["rocksdb"], slow="it runs in a browser")
+@check(["rocksdb"])
 def auth_dashboard_acts_as_the_logged_in_user(engine):
     with AuthCluster(engine, resp=True).up() as cluster:
         cluster.put_many([("a/1", "visible"), ("hidden", "x")])
@@ -315,6 +315,17 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
                 "the move's user",
             )
 
+            cluster.run("role", "revoke", "kim-role", "--monitor")
+            wait_for("the stream to end", lambda: not [stream.readline() for _ in range(30)][-1], 20)
+
+
+@check(["lmdb"], slow="it runs in a browser")
+def auth_browser_logs_in_once(engine):
+    with AuthCluster(engine).up() as cluster:
+        cluster.run("kv", "put", "a/1", "visible")
+        cluster.add_user("kim", "--monitor", "--read", "a/", password=PASSWORD)
+        cluster.enable()
+        with cluster.dashboard() as port:
             cdp, page = pages()
             with cdp.Browser() as browser:
                 browser.call("Security.setIgnoreCertificateErrors", ignore=True)
@@ -323,6 +334,3 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
                 browser.evaluate("document.getElementById('prefix').form.requestSubmit()")
                 page.has(browser, "#panel", "visible", 30)
                 require(browser.login_prompts == 1, f"{browser.login_prompts} login prompts")
-
-            cluster.run("role", "revoke", "kim-role", "--monitor")
-            wait_for("the stream to end", lambda: not [stream.readline() for _ in range(30)][-1], 20)

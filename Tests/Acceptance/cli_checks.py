@@ -259,10 +259,11 @@ def a_pipe_that_does_not_block_gets_all_and_gives_all(engine):
         try:
             process = subprocess.Popen(
                 [PROGRAM, *words], stdout=writing, stderr=subprocess.PIPE, env=environment(cluster))
+            wait_for("a full pipe", lambda: not select.select([], [writing], [], 0)[1])
         finally:
             os.close(writing)
-        # The pipe is full long before the first byte is taken.
-        time.sleep(2)
+        # Time for the next write to fail with EAGAIN.
+        time.sleep(0.2)
         with open(reading, "rb") as pipe:
             out = pipe.read()
         err = process.stderr.read().decode(errors="replace")

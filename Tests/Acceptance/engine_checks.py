@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 
 from checks import check
-from harness import PROGRAM, ROOT, Cluster, Skipped, built, own_mounts, require, wait_for
+from harness import PROGRAM, ROOT, Cluster, Unsupported, built, own_mounts, require, wait_for
 
 FORMS = {"rocksdb": "rocksdb-sst-1", "lmdb": "portable-1", "sqlite": "sqlite-db-1"}
 OTHER = {"rocksdb": "lmdb", "lmdb": "sqlite", "sqlite": "rocksdb"}
@@ -155,20 +155,20 @@ def a_full_disk_refuses_puts_and_takes_deletes(engine):
             subprocess.run(["umount", node.directory], check=False)
 
 
-@check(["rocksdb", "lmdb", "sqlite"], slow="it fills a disk", builds=["engine-crash-writer"])
+@check(["rocksdb", "lmdb", "sqlite"], slow="it fills a disk", builds=["test-tool"])
 def engine_out_of_space(engine):
     """A small file system of its own fills up: "no space", nothing synced is lost, and once there is room it goes on."""
-    writer = built("engine-crash-writer")
+    writer = built("test-tool")
     namespace = ["unshare", "--mount"] + ([] if os.geteuid() == 0 else ["--map-root-user"])
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:
         # RocksDB keeps 68 MiB free for flushes.
         mount = f"mount -t tmpfs -o size={148 if engine == 'rocksdb' else 128}m none {place}"
         if subprocess.run(namespace + ["sh", "-c", mount], capture_output=True).returncode != 0:
-            raise Skipped("a tmpfs can't be mounted here; run it as root, or where users may make namespaces")
+            raise Unsupported("a tmpfs can't be mounted here; run it as root, or where users may make namespaces")
         script = (
             f"{mount} && mkdir {place}/engine && head -c 24000000 /dev/zero > {place}/ballast && "
             f"head -c 24000000 /dev/zero > {place}/ballast2 && "
-            f"exec {writer} fill {engine} {place}/engine 1 {place}/ballast")
+            f"exec {writer} engine fill {engine} {place}/engine 1 {place}/ballast")
         done = subprocess.run(
             namespace + ["sh", "-c", script], capture_output=True, timeout=300,
             env=dict(os.environ, SWIFT_BACKTRACE="enable=no"))
@@ -208,18 +208,18 @@ def the_engine_benchmark_runs(engine):
 ALLOCATIONS = {"rocksdb": 3.7, "lmdb": 3.4, "sqlite": 9.0}
 
 
-@check(["rocksdb", "lmdb", "sqlite"], builds=["write-cost"])
+@check(["rocksdb", "lmdb", "sqlite"], builds=["test-tool"])
 def a_put_allocates_no_more_than_it_did(engine):
     """Times differ from machine to machine; allocations don't."""
     compiler = shutil.which("cc") or shutil.which("clang")
     if compiler is None:
-        raise Skipped("counting allocations needs a C compiler")
+        raise Unsupported("counting allocations needs a C compiler")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as path:
         counter = os.path.join(path, "counter.so")
         source = os.path.join(ROOT, "scripts", "benchmarks", "allocation-counter.c")
         subprocess.run([compiler, "-O2", "-shared", "-fPIC", "-fno-builtin", "-o", counter, source], check=True)
         done = subprocess.run(
-            [built("write-cost"), engine, "20000"], capture_output=True, timeout=120,
+            [built("test-tool"), "write-cost", engine, "20000"], capture_output=True, timeout=120,
             env=dict(os.environ, LD_PRELOAD=counter, TMPDIR=path))
         require(done.returncode == 0, f"exit {done.returncode}: {done.stderr.decode()[-300:]}")
         figures = json.loads(done.stdout)
@@ -232,18 +232,18 @@ def a_put_allocates_no_more_than_it_did(engine):
 INSTRUCTIONS = {"rocksdb": 28_000, "sqlite": 44_000}
 
 
-@check(list(INSTRUCTIONS), builds=["write-cost"], slow="valgrind takes 7 s")
+@check(list(INSTRUCTIONS), builds=["test-tool"], slow="valgrind takes 7 s")
 def a_put_takes_no_more_instructions_than_it_did(engine):
     if not shutil.which("valgrind") or not shutil.which("strip"):
-        raise Skipped("counting instructions needs valgrind and strip")
+        raise Unsupported("counting instructions needs valgrind and strip")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as path:
         # valgrind 3.19 gives up at Swift's debug information.
-        program = os.path.join(path, "write-cost")
-        subprocess.run(["strip", "-o", program, built("write-cost")], check=True)
+        program = os.path.join(path, "test-tool")
+        subprocess.run(["strip", "-o", program, built("test-tool")], check=True)
 
         def count(writes):
             done = subprocess.run(
-                ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null", program, engine, str(writes)],
+                ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null", program, "write-cost", engine, str(writes)],
                 capture_output=True, text=True, timeout=300, env=dict(os.environ, TMPDIR=path))
             found = re.search(r"I\s+refs:\s+([\d,]+)", done.stderr)
             require(done.returncode == 0 and found, f"exit {done.returncode}: {done.stderr[-300:]}")

@@ -21,7 +21,6 @@ from auth_cluster import PASSWORD, AuthCluster
 from checks import check
 from docs_checks import code_blocks
 from google.protobuf import descriptor_pool
-from grpcurl_checks import GRPCURL
 from harness import ROOT, Cluster, Failure, free_ports, require, wait_for
 from rpc import kv_pb2
 
@@ -84,11 +83,6 @@ def grpc_standard_health_and_reflection(engine):
             other.kill()
             require(next(changes) == NOT_SERVING, "the group has no quorum")
             require(probe("flotilla.v1.Kv", timeout=30).status == NOT_SERVING, "Check differs from Watch")
-        if GRPCURL:
-            output = subprocess.check_output(
-                [GRPCURL, "-plaintext", cluster.endpoints, "grpc.health.v1.Health/Check"], timeout=60
-            )
-            require(b'"SERVING"' in output, output)
 
 
 class FrameClient:

@@ -1,4 +1,4 @@
-"""Go's gRPC as a client, by way of grpcurl. Debian has no package of it: without one in PATH, or of scripts/bootstrap, this is skipped."""
+"""Go's gRPC as a client, by way of grpcurl. Debian has no package of it, so only the full run needs it."""
 
 import base64
 import json
@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 from checks import check
-from harness import ROOT, Cluster, Skipped, require, wait_for
+from harness import ROOT, Cluster, Unsupported, require, wait_for
 
 GRPCURL = shutil.which("grpcurl") or shutil.which("grpcurl", path=os.path.join(ROOT, ".build-tools/bin"))
 
@@ -34,7 +34,7 @@ def call(address, method, *messages):
 @check(["rocksdb"])
 def grpcurl_calls_and_keeps_a_session(engine):
     if not GRPCURL:
-        raise Skipped("grpcurl isn't installed")
+        raise Unsupported("grpcurl isn't installed; put it or micromamba in PATH and run scripts/bootstrap --full")
     with Cluster(engine, groups=(100,), controllers=1, shards=2).up() as cluster:
         # Longer than a frame and than a first window.
         value = os.urandom(200_000)
@@ -49,3 +49,6 @@ def grpcurl_calls_and_keeps_a_session(engine):
             return found == dict.fromkeys("123", text(value))
         wait_for("the answers of a session", session)
         wait_for("an error as a status", lambda: "InvalidArgument" in call(cluster.leader(100).address, "Call", {"get": {}})[1])
+        # Without .proto files, grpcurl uses reflection.
+        health = subprocess.check_output([GRPCURL, "-plaintext", cluster.endpoints, "grpc.health.v1.Health/Check"], timeout=60)
+        require(b'"SERVING"' in health, health)

@@ -30,8 +30,11 @@ class Failure(Exception):
     pass
 
 
-class Skipped(Exception):
-    """The check can't be made here; the sentence says why."""
+class Unsupported(Failure):
+    """This machine lacks a tool or a privilege that the check needs."""
+
+    def __str__(self):
+        return f"it cannot run here: {self.args[0]}. Use --except WORD to leave it out on purpose"
 
 
 def require(condition, sentence):
@@ -67,11 +70,14 @@ def preloaded(directory, source):
 
 def own_mounts():
     """From here on, what this process mounts is seen by it and its children alone, and goes with them."""
-    if os.geteuid() != 0:
-        raise Skipped("mounting a small file system needs root")
-    new_mount_namespace = 0x20000
-    if ctypes.CDLL(None, use_errno=True).unshare(new_mount_namespace) != 0:
-        raise Skipped(f"there can be no mounts of its own here: {os.strerror(ctypes.get_errno())}")
+    user, group = os.geteuid(), os.getegid()
+    new_mount_namespace, new_user_namespace = 0x20000, 0x10000000
+    if ctypes.CDLL(None, use_errno=True).unshare(new_mount_namespace | (new_user_namespace if user else 0)) != 0:
+        raise Unsupported(f"a mount namespace needs root or user namespaces ({os.strerror(ctypes.get_errno())})")
+    if user:
+        for name, text in (("setgroups", "deny"), ("uid_map", f"0 {user} 1"), ("gid_map", f"0 {group} 1")):
+            with open(f"/proc/self/{name}", "w") as file:
+                file.write(text)
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 
 

@@ -14,7 +14,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from harness import Skipped, own_mounts, require
+from harness import Unsupported, own_mounts, require
 
 TOOLS = Path(__file__).parent / "host_tools"
 SUBNET = "192.0.2"
@@ -45,9 +45,11 @@ def shell(script):
 
 class HostNetwork:
     def __init__(self):
+        if os.geteuid() != 0:
+            raise Unsupported("installing packages on test hosts needs root")
         own_mounts()
         if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-            raise Skipped("network namespaces are not available")
+            raise Unsupported("network namespaces are not available")
         self.path = Path(tempfile.mkdtemp(prefix="flotilla-accept-"))
         self.hosts, self.records, self.last_number = {}, {}, 1
         shell(f"""

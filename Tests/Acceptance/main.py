@@ -9,6 +9,7 @@ import abort_checks  # noqa: F401 (registers its checks)
 import auth_checks  # noqa: F401
 import auth_matrix_checks  # noqa: F401
 import browser_checks  # noqa: F401
+import certificate_chain_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
 import compaction_checks  # noqa: F401
@@ -47,6 +48,7 @@ import redis_pubsub_checks  # noqa: F401
 import redis_script_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
+import runner_checks  # noqa: F401
 import runtime_counts  # noqa: F401
 import tls_checks  # noqa: F401
 import transfer_checks  # noqa: F401
@@ -68,7 +70,7 @@ class Mistake(Exception):
 class Options:
     def __init__(self, arguments):
         self.list = self.quick = self.standard = self.record = False
-        self.jobs, self.words, self.within, self.beside = JOBS, [], None, []
+        self.jobs, self.words, self.within, self.beside, self.excepted = JOBS, [], None, [], []
         arguments = list(arguments)
         while arguments:
             argument = arguments.pop(0)
@@ -88,21 +90,27 @@ class Options:
                 if not arguments or not arguments[0].isdigit():
                     raise Mistake("--beside takes the id of a process")
                 self.beside.append(int(arguments.pop(0)))
+            elif argument == "--except":
+                if not arguments or not arguments[0]:
+                    raise Mistake("--except takes a part of a check's name")
+                self.excepted.append(arguments.pop(0))
             elif argument.startswith("-"):
                 raise Mistake(f"unknown argument {argument}; --help shows what it takes")
             else:
                 self.words.append(argument)
 
     def chosen(self):
+        for word in self.words + self.excepted:
+            if not any(word in row.name for row in checks.CHECKS):
+                raise Mistake(f"no check is named like {word}; --list shows them")
         rows = selection.standard(checks.CHECKS) if self.standard else checks.CHECKS
-        rows = [row for row in rows if not self.words or any(word in row.name for word in self.words)]
-        if not rows:
-            raise Mistake(f"no check is named like {' '.join(self.words)}; --list shows them")
         if self.quick:
-            rows = [row for row in rows if row.is_quick]
-            if not rows:
-                raise Mistake("--quick leaves all of these out")
-        return rows
+            rows = selection.quick(rows)
+        rows = [row for row in rows if not any(word in row.name for word in self.excepted)]
+        for word in self.words or [""]:
+            if not any(word in row.name for row in rows):
+                raise Mistake(f"--quick, --standard or --except leaves out every check named *{word}*")
+        return [row for row in rows if not self.words or any(word in row.name for word in self.words)]
 
 
 def table():
@@ -124,7 +132,7 @@ def record(results):
 
 
 def tell(result):
-    head = {"ok": "ok      ", "skipped": "skipped ", "failed": "FAILED  "}[result.outcome]
+    head = {"ok": "ok      ", "failed": "FAILED  "}[result.outcome]
     sentence = f": {result.sentence}" if result.sentence else ""
     print(f"{head}{result.check.name} ({result.seconds:.1f} s, CPU {result.work:.1f}){sentence}", flush=True)
     if result.said.strip():
@@ -144,13 +152,8 @@ def main(arguments):
         return 0
     known = table()
     runs = runner.Runner(options.jobs, tell, None if options.within is None else options.within * 60)
-
-    def weight(check):
-        # Where time may run out, what says much in little time comes first.
-        ahead = 100_000 if options.within is not None and check.is_quick else 0
-        return ahead + known.get(check.function.__name__, UNKNOWN)
     start = time.monotonic()
-    results = runs.run(chosen, weight, options.beside)
+    results = runs.run(chosen, lambda check: known.get(check.function.__name__, UNKNOWN), options.beside)
     took = time.monotonic() - start
     if runs.stopped is not None:
         print(f"accept: stopped after {len(results)} of {len(chosen)} checks", file=sys.stderr)
@@ -168,13 +171,14 @@ def main(arguments):
             if result.outcome == "failed":
                 # The beginning of what it said: a cluster tells its warnings first.
                 tell(result._replace(said="\n".join(result.said.split("\n")[:12])))
-    count = {outcome: sum(result.outcome == outcome for result in results) for outcome in ("ok", "failed", "skipped")}
     if runs.left_out:
         names = ", ".join(check.name for check in runs.left_out)
-        print(f"{len(runs.left_out)} were not begun within {options.within} minutes: {names}")
-        count["skipped"] += len(runs.left_out)
-    print(f"{count['ok']} passed, {count['failed']} failed" + (f", {count['skipped']} skipped" if count["skipped"] else ""), flush=True)
-    return 1 if count["failed"] else 0
+        print(f"FAILED  {len(runs.left_out)} did not start within {options.within} minutes: {names}")
+    if options.excepted:
+        print(f"left out by --except: {', '.join(options.excepted)}")
+    passed = sum(result.outcome == "ok" for result in results)
+    print(f"{passed} passed, {len(chosen) - passed} failed", flush=True)
+    return 0 if passed == len(chosen) else 1
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ import subprocess
 import time
 
 from checks import check
-from harness import PROGRAM, Cluster, Skipped, free_ports, require, wait_for
+from harness import PROGRAM, Cluster, Unsupported, free_ports, require, wait_for
 from raw_http2 import DATA, PING, RST_STREAM, RawConnection, field, message, varint
 
 # Above the soft limit that most systems give a process.
@@ -26,7 +26,7 @@ def allow_many_files():
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = 4 * IDLE
     if hard != resource.RLIM_INFINITY and hard < wanted:
-        raise Skipped(f"{wanted} open files are needed, and {hard} are allowed")
+        raise Unsupported(f"{wanted} open files are needed, and {hard} are allowed")
     resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
     return hard
 

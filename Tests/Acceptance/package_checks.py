@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 from checks import check
-from harness import PROGRAM, ROOT, Cluster, Skipped, free_base, free_ports, own_mounts, require, wait_for
+from harness import PROGRAM, ROOT, Cluster, Unsupported, free_base, free_ports, own_mounts, require, wait_for
 
 DEPLOY = Path(ROOT, "deploy")
 PROMTOOL = shutil.which("promtool") or shutil.which("promtool", path=f"{ROOT}/.build-tools/bin")
@@ -96,7 +96,7 @@ def package_manifests_and_examples_configure_valid_nodes(engine):
 @check(["rocksdb"])
 def package_metrics_alerts_and_panels_pass_promtool(engine):
     if not PROMTOOL:
-        raise Skipped("promtool isn't installed")
+        raise Unsupported("promtool isn't installed")
     with Cluster(engine, replicas=2, controllers=1, shards=2, resp=True, secure=True) as cluster:
         ports = free_ports(len(cluster.nodes))
         for node, port in zip(cluster.nodes, ports, strict=True):

@@ -18,7 +18,7 @@ import traceback
 from collections import namedtuple
 
 import harness
-from harness import Failure, Skipped
+from harness import Failure
 
 LIMIT = 900.0    # of one check, in seconds: far above the longest
 BUILD = 3600.0   # of the programs that checks need
@@ -115,8 +115,6 @@ def judge(check):
     try:
         check.function(check.engine)
         return "ok", ""
-    except Skipped as reason:
-        return "skipped", str(reason)
     except Failure as failure:
         return "failed", str(failure)
     except SystemExit:

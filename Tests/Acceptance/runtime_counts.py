@@ -17,7 +17,7 @@ import sys
 import time
 
 from checks import check
-from harness import ROOT, Cluster, Skipped, built, require
+from harness import ROOT, Cluster, built, require
 
 KINDS = {1: "allocation", 2: "lookup"}
 ROW = struct.Struct("=3Q13Q")
@@ -62,12 +62,20 @@ class Counted:
     def of_nodes(self):
         return sum((self.of(node.process) for node in self.cluster.group(100)), collections.Counter())
 
+    def idle_rates(self):
+        """The counts per second of the three nodes without requests."""
+        before, began = self.of_nodes(), time.monotonic()
+        time.sleep(2)
+        counts = self.of_nodes() - before
+        seconds = time.monotonic() - began
+        return {key: count / seconds for key, count in counts.items()}
+
     def bench(self, work, callers):
         """For one operation: the counts of the three nodes together, and of the client; and how many seconds all of them took."""
         before, began = self.of_nodes(), time.monotonic()
         with subprocess.Popen(
                 [self.program, "bench", "cluster", "--endpoints", self.cluster.endpoints, "--work", work, "--clients", str(callers),
-                 "--count", str(2_000 * min(callers, 10)), "--key-space", "16", "-w", "json"],
+                 "--count", str(OPERATIONS_PER_CALLER * min(callers, 10)), "--key-space", "16", "-w", "json"],
                 stdout=subprocess.PIPE, env=dict(os.environ, **self.environment)) as bench:
             try:
                 out, _ = bench.communicate(timeout=180)
@@ -97,8 +105,9 @@ def ours(counts, kind):
 # Of a lone caller, who has each frame, round and batch to himself: 33 and 16 were counted.
 # The request pipeline adds four to each.
 ALLOCATIONS = {"put": 46, "get": 26}
-# In so long a time ticks and heartbeats stay within that.
-SECONDS_MAX = 4
+# These bounds include the ticks and heartbeats of this many seconds. Those of a longer run are subtracted.
+SECONDS_INCLUDED = 4
+OPERATIONS_PER_CALLER = 2_000
 
 
 @check(["mixed"], alone="others would make the seconds many", builds=["flotilla-counted"])
@@ -106,8 +115,9 @@ def the_hot_path_looks_no_type_up(engine):
     with counted(built("flotilla-counted"), engine) as group:
         for work, allowed in ALLOCATIONS.items():
             found, seconds = group.bench(work, 1)
-            if seconds > SECONDS_MAX:
-                raise Skipped(f"the {work}s took {seconds:.0f} s: what ticks and heartbeats do would count")
+            if seconds > SECONDS_INCLUDED:
+                rates, excess = group.idle_rates(), (seconds - SECONDS_INCLUDED) / OPERATIONS_PER_CALLER
+                found["nodes"] = {key: max(0, count - rates.get(key, 0) * excess) for key, count in found["nodes"].items()}
             for who, counts in found.items():
                 require(any(kind == "lookup" for kind, _ in counts), f"{who}: not even SwiftNIO's lookups are counted")
                 # What happens once, or by the clock, is far below it.

@@ -37,7 +37,7 @@ def compile_sample(sample: Path, directory: str) -> Path:
     run("swiftc", "-swift-version", "6", "-parse-as-library", "-whole-module-optimization", "-suppress-warnings",
         "-I", build / "Modules", *(word for path in module_maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
         *sample.glob("*.swift"), *objects, "-lrocksdb", "-lstdc++", "-llua5.1", "-llua5.1-cjson", "-llua5.1-bitop",
-        "-Xlinker", "--strip-debug", "-o", program)
+        "-lcrypto", "-Xlinker", "--strip-debug", "-o", program)
     return program
 
 

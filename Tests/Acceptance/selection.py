@@ -1,15 +1,30 @@
 """The checks that `scripts/accept --standard`, and so CI, runs."""
 
-# The simulator or a shorter check covers the same behavior.
-LONG = {
-    "every_page_has_its_pictures_of_a_real_cluster",
+# Only `scripts/test --full` runs these.
+FULL_ONLY = {
+    # Long.
+    "a_measured_move_loses_no_operation",
+    "deployment_guide_runs_on_three_hosts",
+    "deployment_guide_supports_security_and_dashboard_pages",
+    "every_missing_or_truncated_file_gives_all_data_or_a_clear_error",
+    "package_tarball_runs_without_swift_or_engine_libraries",
+    "sidekiq_keeps_every_job_through_a_crash_and_a_migration",
     "whatever_is_lost_in_a_move_it_ends_with_one_owner_and_all_writes",
+    # In a browser. The standard run keeps a_browser_shows_keys_and_never_runs_them.
+    "a_browser_is_told_when_nothing_can_be_reached",
+    "a_browser_moves_a_shard_by_clicking",
+    "a_browser_sees_a_leader_die_and_another_take_over",
+    "auth_browser_logs_in_once",
+    "every_page_has_its_pictures_of_a_real_cluster",
+    "the_pages_pass_their_own_checks",
+    "tls_browser_connects_to_the_local_dashboard",
+    # Debian has no grpcurl.
+    "grpcurl_calls_and_keeps_a_session",
 }
 # Expensive. Other checks migrate, back up and read data on each engine.
 FIRST_ENGINE = {
     "a_backup_goes_into_a_live_cluster_under_a_prefix",
     "a_dashboard_shows_how_far_a_move_has_come",
-    "a_measured_move_loses_no_operation",
     "export_and_dump_import_exactly",
 }
 # A mixed cluster would not exercise every engine in the role that matters. A single replica would be on RocksDB.
@@ -28,16 +43,20 @@ EVERY_ENGINE = {
 }
 
 
+def quick(checks):
+    return [check for check in checks if check.is_quick and check.function.__name__ not in FULL_ONLY]
+
+
 def standard(checks):
     """Of a check for each engine and for a mixed cluster, only the mixed run remains."""
     engines = {}
     for check in checks:
         engines.setdefault(check.function.__name__, []).append(check.engine)
-    unknown = (LONG | FIRST_ENGINE | EVERY_ENGINE) - engines.keys()
+    unknown = (FULL_ONLY | FIRST_ENGINE | EVERY_ENGINE) - engines.keys()
     if unknown:
         raise LookupError(f"selection.py names checks that do not exist: {sorted(unknown)}")
     for name, own in engines.items():
-        if name in LONG:
+        if name in FULL_ONLY:
             engines[name] = []
         elif name in FIRST_ENGINE:
             engines[name] = own[:1]

@@ -39,14 +39,14 @@ def require_in(expected, text):
     require(expected in text, f"{expected!r} is not in {text[-700:]!r}")
 
 
-def issue(stem, name, extensions, issuer=None, days=90, key="ecparam -genkey -name prime256v1"):
+def issue(stem, name, extensions, issuer=None, days=90, key="ecparam -genkey -name prime256v1", options=()):
     """Writes STEM.crt and STEM.key with openssl."""
     Path(f"{stem}.key").write_bytes(subprocess.check_output(["openssl", *key.split()]))
     Path(f"{stem}.ext").write_text(extensions)
     request = tool("openssl", "req", "-new", "-key", f"{stem}.key", "-subj", f"/O=Example/CN={name}")
     signer = ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"] if issuer else ["-signkey", f"{stem}.key"]
     said = tool("openssl", "x509", "-req", *signer, "-days", days, "-extfile", f"{stem}.ext", "-out", f"{stem}.crt",
-                stdin=request)
+                *options, stdin=request)
     require(Path(f"{stem}.crt").exists(), said)
     return stem
 
@@ -263,31 +263,43 @@ def tls_rolls_out_without_downtime(engine):
         require_refusal(cluster, "requires TLS", "kv", "get", "k", env=PLAINTEXT)
 
 
-@check(["lmdb"], slow="it runs in a browser")
-def tls_local_cluster_prints_working_commands(engine):
+@contextmanager
+def secure_local_cluster(engine):
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as directory:
         data = Path(directory, "ann's data")
         certs = data / "certs"
         local = [PROGRAM, "local", "--secure", "--resp", "--groups", 1, "--replicas", 1, "--controllers", 1, "--shards",
                  2, "--engine", engine, "--data-dir", data, "--base-port", free_base(1, 51), "--dashboard-port", 0]
         with running(local, f"{directory}/log", "dashboard: https") as output:
-            export, client, url = (re.search(f"{start}.*", output)[0] for start in ("export ", "redis-cli ", "https:"))
-            require_in("Lisbon", tool("bash", "-ec", f"{export}; {PROGRAM} kv put city Lisbon; {client} GET city"))
-            modes = {path.name: path.stat().st_mode & 0o777 for path in certs.glob("*.key")}
-            require(modes == dict.fromkeys(["ca.key", "node.key", "client.admin.key"], 0o600), f"modes: {modes}")
-            listed = json.loads(tool(PROGRAM, "cert", "list", "--certs-dir", certs, "-w", "json"))
-            require([row["kind"] for row in listed] == ["ca", "client", "node"], f"cert list: {listed}")
-            require_in("already has a CA", tool(PROGRAM, "cert", "create-ca", "--certs-dir", certs))
-            require_in("reserved", tool(PROGRAM, "cert", "create-client", "flotilla-node", "--certs-dir", certs))
-            require_in("unauthenticated", curl(certs, url))
-            require((certs / "admin.password").stat().st_mode & 0o777 == 0o600, "the password file is readable")
-            require_in("<html", curl(certs, url, "-u", "admin:" + (certs / "admin.password").read_text().strip()))
-            key = subprocess.check_output(["openssl", "pkey", "-in", certs / "node.key", "-pubout", "-outform", "DER"])
-            pin = base64.b64encode(hashlib.sha256(key).digest()).decode()
-            with pages()[0].Browser(flags=[f"--ignore-certificate-errors-spki-list={pin}"]) as browser:
-                # A login prompt also proves the handshake.
-                error = browser.call("Page.navigate", url=url).get("errorText", "")
-                require(error in ("", "net::ERR_INVALID_AUTH_CREDENTIALS"), f"the browser reports {error}")
+            yield certs, output
+
+
+@check(["lmdb"])
+def tls_local_cluster_prints_working_commands(engine):
+    with secure_local_cluster(engine) as (certs, output):
+        export, client, url = (re.search(f"{start}.*", output)[0] for start in ("export ", "redis-cli ", "https:"))
+        require_in("Lisbon", tool("bash", "-ec", f"{export}; {PROGRAM} kv put city Lisbon; {client} GET city"))
+        modes = {path.name: path.stat().st_mode & 0o777 for path in certs.glob("*.key")}
+        require(modes == dict.fromkeys(["ca.key", "node.key", "client.admin.key"], 0o600), f"modes: {modes}")
+        listed = json.loads(tool(PROGRAM, "cert", "list", "--certs-dir", certs, "-w", "json"))
+        require([row["kind"] for row in listed] == ["ca", "client", "node"], f"cert list: {listed}")
+        require_in("already has a CA", tool(PROGRAM, "cert", "create-ca", "--certs-dir", certs))
+        require_in("reserved", tool(PROGRAM, "cert", "create-client", "flotilla-node", "--certs-dir", certs))
+        require_in("unauthenticated", curl(certs, url))
+        require((certs / "admin.password").stat().st_mode & 0o777 == 0o600, "the password file is readable")
+        require_in("<html", curl(certs, url, "-u", "admin:" + (certs / "admin.password").read_text().strip()))
+
+
+@check(["lmdb"], slow="it runs in a browser")
+def tls_browser_connects_to_the_local_dashboard(engine):
+    with secure_local_cluster(engine) as (certs, output):
+        url = re.search("https:.*", output)[0]
+        key = subprocess.check_output(["openssl", "pkey", "-in", certs / "node.key", "-pubout", "-outform", "DER"])
+        pin = base64.b64encode(hashlib.sha256(key).digest()).decode()
+        with pages()[0].Browser(flags=[f"--ignore-certificate-errors-spki-list={pin}"]) as browser:
+            # A login prompt also proves the handshake.
+            error = browser.call("Page.navigate", url=url).get("errorText", "")
+            require(error in ("", "net::ERR_INVALID_AUTH_CREDENTIALS"), f"the browser reports {error}")
 
 
 @check(["rocksdb"])

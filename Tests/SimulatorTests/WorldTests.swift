@@ -11,6 +11,13 @@ import Testing
         return lines.withLock { $0 }
     }
 
+    /// These tests share out seeds 1 to 150, so scripts/test does not run them again.
+    private static func checkedRun(_ seed: UInt64) -> World.Report {
+        let report = World.run(World.Options(seed: seed))
+        #expect(report.violation == nil, "seed \(seed): \(report.violation ?? "")")
+        return report
+    }
+
     @Test func theSameSeedGivesTheSameTrace() {
         let first = Self.trace(3)
         #expect(first.count > 1_000)
@@ -19,8 +26,7 @@ import Testing
     }
 
     @Test(arguments: UInt64(1)...30) func theChecksHold(seed: UInt64) {
-        let report = World.run(World.Options(seed: seed))
-        #expect(report.violation == nil, "seed \(seed): \(report.violation ?? "")")
+        let report = Self.checkedRun(seed)
         #expect(report.elections > 0 && report.answered > 0 && report.executed > 0)
     }
 
@@ -36,8 +42,8 @@ import Testing
 
     /// What is walked through at all: a world in which nothing happens finds nothing.
     @Test func fifteenSeedsMeetEverythingThatCanHappen() {
-        var total = World.run(World.Options(seed: 31))
-        for seed in UInt64(32)...45 { total.add(World.run(World.Options(seed: seed))) }
+        var total = Self.checkedRun(31)
+        for seed in UInt64(32)...45 { total.add(Self.checkedRun(seed)) }
         #expect(total.followerReads > 100)
         #expect(total.crashes > 0 && total.snapshots > 0 && total.changes > 0 && total.maps > 0)
         #expect(total.moves > 0 && total.resumed > 0 && total.damaged > 0)
@@ -47,11 +53,11 @@ import Testing
     }
 
     @Test func whatIsRareHappensToo() {
-        var total = World.run(World.Options(seed: 47))
+        var total = Self.checkedRun(46)
         var counts: [Int] {
             [total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited]
         }
-        for seed in UInt64(48)...200 where counts.contains(0) { total.add(World.run(World.Options(seed: seed))) }
+        for seed in UInt64(47)...200 where seed <= 150 || counts.contains(0) { total.add(Self.checkedRun(seed)) }
         #expect(!counts.contains(0))
     }
 
