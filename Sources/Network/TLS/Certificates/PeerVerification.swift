@@ -43,8 +43,8 @@ final class PeerVerification {
     func refusal(of peer: CertificateSummary?) -> String? {
         // A resumed session skips verification, and may outlive its certificate.
         if let problem = peer?.validityProblem() { return "\(subject) \(problem)" }
-        if peer != nil, authorities.summaries.allSatisfy({ $0.validityProblem() != nil }) {
-            return "every CA in \(authorities.path) has expired; renew them"
+        if peer != nil, CertificateSummary.now > authorities.lastExpiry {
+            return "the CA in \(authorities.path) has expired; renew it"
         }
         if usesBuiltInVerifier, CertificateSummary.now > authorities.intermediateExpiry {
             return "an intermediate CA in \(authorities.path) has expired; renew it"

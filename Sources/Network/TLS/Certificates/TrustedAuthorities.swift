@@ -15,6 +15,8 @@ package struct TrustedAuthorities: Sendable {
     let nextChange: Int
     /// The earliest expiry of an intermediate anchor. BoringSSL does not check it.
     let intermediateExpiry: Int
+    /// The latest expiry of an anchor. No chain is valid after it.
+    private(set) var lastExpiry: Int = .min
     /// `nil` with the built-in verifier.
     private let trust: (any ChainTrust)?
 
@@ -36,6 +38,7 @@ package struct TrustedAuthorities: Sendable {
             let isIntermediateAnchor = entry.summary.isCA && !names.contains(issuer)
             if isIntermediateAnchor || issuer == entry.certificate.subjectName {
                 anchors += entry.der
+                lastExpiry = max(lastExpiry, entry.summary.notAfter)
             } else {
                 intermediates += entry.der
             }
