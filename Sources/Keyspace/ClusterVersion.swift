@@ -6,15 +6,17 @@ public struct ClusterVersion: RawRepresentable, Sendable, Hashable, Comparable, 
 
     public init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Release cada8d8. This build opens its data but does not replicate to it.
+    /// Release 0.1.0 (cada8d8). This build opens its data but does not replicate to it.
     public static let v1: ClusterVersion = ClusterVersion(rawValue: 1)
-    /// Release 70b7754, and every group that has never activated a version.
+    /// Release 0.1.0 (70b7754), and every group that has never activated a version.
     public static let v2: ClusterVersion = ClusterVersion(rawValue: 2)
     /// Release 0.2.0.
     public static let v3: ClusterVersion = ClusterVersion(rawValue: 3)
+    /// Release 0.3.0.
+    public static let v4: ClusterVersion = ClusterVersion(rawValue: 4)
 
     /// The newest version that this build supports.
-    public static let newest: ClusterVersion = .v3
+    public static let newest: ClusterVersion = .v4
     /// The versions at which this build can run.
     public static let supported: ClosedRange<ClusterVersion> = v2...newest
 

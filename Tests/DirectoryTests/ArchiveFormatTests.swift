@@ -23,7 +23,8 @@ import Testing
         return try Archive(path)
     }
 
-    @Test(arguments: [([2, 2], 1), ([3, 2], 2), ([2, 3], 2), ([3, 3], 2)] as [([UInt8], Int)])
+    @Test(
+        arguments: [([2, 2], 1), ([3, 2], 2), ([2, 3], 2), ([3, 3], 2), ([4, 3], 3), ([2, 4], 3)] as [([UInt8], Int)])
     func newestGroupDeterminesFormat(versions: [UInt8], format: Int) throws {
         try withTemporaryDirectory { root in
             let written = try archive(at: "\(root)/archive", versions: versions)

@@ -72,19 +72,52 @@ import Testing
         try VersionGate.checkMigration(of: frozen, source: .v3, to: 2, target: .v2)
     }
 
-    @Test func finalizationResumesFromAnyState() {
-        func node(_ gid: GroupID, active: ClusterVersion = .v2, prepared: ClusterVersion = .v3) -> UpgradeSurvey.Node {
+    @Test(arguments: ClusterFeature.allCases)
+    func aFeatureIsRefusedOnlyBeforeItsVersion(feature: ClusterFeature) throws {
+        let earlier = ClusterVersion(rawValue: feature.version.rawValue - 1)
+        #expect(!earlier.supports(feature) && feature.version.supports(feature))
+        let error = #expect(throws: KvError.self) { try VersionGate.checkFeature(feature, active: earlier) }
+        #expect(error?.message.hasSuffix("`flotilla upgrade finalize`") == true)
+        try VersionGate.checkFeature(feature, active: feature.version)
+        try VersionGate.checkFeature(feature, active: .newest)
+    }
+
+    @Test func eachVersionHasItsOwnDirectoryFormat() {
+        let versions: [ClusterVersion] = [.v2, .v3, .v4]
+        #expect(versions.map(\.directoryFormat) == [4, 5, 6])
+        #expect([4, 5, 6].map { ClusterVersion(directoryFormat: $0) } == versions)
+        #expect(ClusterVersion(directoryFormat: DirectoryIdentity.formatNewest) == .newest)
+    }
+
+    @Test(arguments: [ClusterVersion.v3, .v4])
+    func onlyTheFirstActivationStartsShardClocks(first: ClusterVersion) throws {
+        let bench = try MachineBench.group(shards: 1, adopting: [])
+        try bench.run(bench.arrival(epoch: 2, sourceTime: bench.now + 60_000))
+        #expect(bench.storage.machine.shards[0]?.timeShift != 0)
+        try bench.run(.activateVersion(VersionActivation(first, prepared: [member])))
+        let converted = try #require(bench.storage.machine.shards[0])
+        #expect(converted.timeShift == 0)
+        bench.now += 1_000
+        try bench.run(.activateVersion(VersionActivation(.v4, prepared: [member])))
+        #expect(try version(bench) == .v4)
+        #expect(bench.storage.machine.shards[0] == converted)
+    }
+
+    @Test(arguments: [ClusterVersion.v2, .v3]) func finalizationResumesFromAnyState(start: ClusterVersion) {
+        func node(_ gid: GroupID, active: ClusterVersion? = nil, prepared: ClusterVersion = .newest)
+            -> UpgradeSurvey.Node
+        {
             .init(
                 gid: gid, address: "n",
-                versions: .init(build: "", supported: .v2 ... .v3, active: active, prepared: prepared))
+                versions: .init(build: "", supported: .v2 ... .newest, active: active ?? start, prepared: prepared))
         }
-        let old = UpgradeSurvey.Node(gid: 1, address: "old", versions: .init(legacy: .v2))
+        let old = UpgradeSurvey.Node(gid: 1, address: "old", versions: .init(legacy: start))
         let down = UpgradeSurvey.Node(gid: 1, address: "down", versions: nil)
-        #expect(UpgradeSurvey([node(0, prepared: .v2), old, down]).next == .blocked([old, down]))
-        #expect(UpgradeSurvey([node(0), node(1, prepared: .v2)]).next == .prepare([node(1, prepared: .v2)]))
+        #expect(UpgradeSurvey([node(0, prepared: start), old, down]).next == .blocked([old, down]))
+        #expect(UpgradeSurvey([node(0), node(1, prepared: start)]).next == .prepare([node(1, prepared: start)]))
         #expect(UpgradeSurvey([node(0), node(1)]).next == .activate)
-        #expect(UpgradeSurvey([node(0, active: .v3), node(1)]).next == .wait([node(1)]))
-        #expect(UpgradeSurvey([node(0, active: .v3), down]).next == .blocked([down]))
-        #expect(UpgradeSurvey([node(0, active: .v3), node(1, active: .v3), down]).next == .done)
+        #expect(UpgradeSurvey([node(0, active: .newest), node(1)]).next == .wait([node(1)]))
+        #expect(UpgradeSurvey([node(0, active: .newest), down]).next == .blocked([down]))
+        #expect(UpgradeSurvey([node(0, active: .newest), node(1, active: .newest), down]).next == .done)
     }
 }

@@ -6,14 +6,24 @@ import Testing
 
 /// A log entry keeps its meaning in every later release. A changed apply rule needs a new cluster version.
 @Suite struct RecordedLogTests {
+    /// A version needs its own logs once it has a feature.
+    static let newest: UInt32 = ClusterFeature.allCases.map(\.version.rawValue).reduce(1, max)
+
     private static func lines(_ role: String, _ version: UInt32) throws -> [String] {
         let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         let file = tests.appendingPathComponent("Fixtures/logs/\(role)-\(version).txt")
         return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init)
     }
 
-    @Test(arguments: ["controller", "group"], 1...ClusterVersion.newest.rawValue)
+    @Test(arguments: ["controller", "group"], 1...newest)
     func everyEntryProducesItsRecordedHash(role: String, version: UInt32) throws {
+        try replay(role, version)
+    }
+
+    /// The log was captured from a server. Its session rows hold the replies, so the hashes cover those too.
+    @Test func everyRedisCommandProducesItsRecordedHash() throws { try replay("redis", 3) }
+
+    private func replay(_ role: String, _ version: UInt32) throws {
         let recorded = try Self.lines(role, version)
         #expect(recorded.count > 40 && !recorded.contains { $0.hasSuffix("stopped") })
         for kind in EngineKind.durable {
@@ -33,10 +43,10 @@ import Testing
         func accepted(_ decodes: ([UInt8]) -> Bool) -> Set<UInt8> {
             Set((0...255).filter { tag in bodies.contains { decodes([tag] + $0) } })
         }
-        let group = try Self.lines("group", ClusterVersion.newest.rawValue).map(LogReplay.payload)
+        let group = try Self.lines("group", Self.newest).map(LogReplay.payload)
         let groupTags = accepted { (try? GroupCommand(encoded: $0)) != nil }
         #expect(groupTags.count > 15 && groupTags.subtracting(group.flatMap { $0.prefix($0[0] == 20 ? 2 : 1) }) == [])
-        let controller = try Self.lines("controller", ClusterVersion.newest.rawValue).map(LogReplay.payload)
+        let controller = try Self.lines("controller", Self.newest).map(LogReplay.payload)
         let controllerTags = accepted { (try? ControllerCommand.decode([0] + $0)) != nil }
         #expect(controllerTags.count > 15 && controllerTags.subtracting(controller.map { $0[Int($0[0]) + 1] }) == [])
     }

@@ -30,8 +30,9 @@ import Testing
         #expect(report.elections > 0 && report.answered > 0 && report.executed > 0)
     }
 
-    @Test func upgradesRollBackAndFinalizeUnderFaults() {
-        let reports = (UInt64(1)...30).map { seed in
+    /// Even seeds start at version 2, and odd seeds at version 3.
+    @Test(arguments: [2, 3] as [UInt64]) func upgradesRollBackAndFinalizeUnderFaults(from version: UInt64) {
+        let reports = stride(from: version, to: 42, by: 2).map { seed in
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "upgrade")
             return World.run(options)

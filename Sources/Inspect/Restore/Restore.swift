@@ -96,7 +96,9 @@ public enum Restore {
         } else {
             try KeyVersions.advance(in: &header, restoredAs: map)
             // The groups were saved at other times than the controller.
-            if try ClusterVersion(of: header) >= .v3 { try AuthPolicy(of: backup.controller.header).store(in: &header) }
+            if try ClusterVersion(of: header).supports(.authentication) {
+                try AuthPolicy(of: backup.controller.header).store(in: &header)
+            }
         }
         record.write(restoring: header, families: families, to: layout, in: &batch)
         try engine.write(batch, durability: .synced)

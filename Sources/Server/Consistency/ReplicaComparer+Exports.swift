@@ -10,7 +10,7 @@ extension ReplicaComparer: ExportVerifier {
     private static let disputedSnapshotDelay: Duration = .seconds(5)
 
     func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
-        guard try node.activeVersion() >= .v3 else { return try await export(nil) }
+        guard try node.activeVersion().supports(.quorumConfirmation) else { return try await export(nil) }
         if let refusal = node.integrity.marks.refusal(of: nil) { throw refusal }
         // A leader retries a refused snapshot at once, and each attempt scans every replica.
         if receiver != nil, node.integrity.hasDispute { try await Task.sleep(for: Self.disputedSnapshotDelay) }

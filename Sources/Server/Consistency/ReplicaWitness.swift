@@ -31,7 +31,7 @@ final class ReplicaWitness: Sendable {
     }
 
     func requireVersion() throws {
-        try VersionGate.checkFeature("the consistency check", needs: .v3, active: node.activeVersion())
+        try VersionGate.checkFeature(.consistencyChecks, active: node.activeVersion())
     }
 
     // MARK: - Checkpoints
@@ -123,7 +123,8 @@ final class ReplicaWitness: Sendable {
     // MARK: - Marks
 
     func quarantine(_ scope: CheckScope, _ mark: ReplicaMarks.Quarantine) async throws {
-        try VersionGate.checkFeature("a repair", needs: .v3, active: node.preparedVersion)
+        try VersionGate.checkFeature(
+            "a repair", needs: ClusterFeature.consistencyChecks.version, active: node.preparedVersion)
         let host: ReplicaHost<GroupMachine> = try runningHost()
         guard mark.index >= state.withLock({ $0.repairedAt[scope] ?? 0 }),
             node.integrity.marks.quarantined[scope].map({ $0.trusted != mark.trusted }) ?? true

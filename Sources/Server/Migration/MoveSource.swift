@@ -148,7 +148,7 @@ final class MoveSource: Sendable {
     }
 
     private func answer(_ question: SourceQuestion) async throws -> Answer {
-        var call = SourceCall(question, needsQuorum: try node.activeVersion() >= .v3)
+        var call = SourceCall(question, needsQuorum: try node.activeVersion().supports(.quorumConfirmation))
         var step = desk.withLock { call.begin(&$0, now: HostClock.monotonic()) }
         while true {
             // What the brake was told may be somebody's turn.

@@ -121,7 +121,9 @@ final class ShardMover: Sendable {
             case .adopt, .expect, .reset, .thaw: try await node.storePolicy()
             default: break
             }
-            if command.mayFollowDataLoss { try await VersionActivator(node: node).requireVersion(of: controllers) }
+            if command.mayFollowDataLoss {
+                try await VersionActivator(node: node).require(.uniqueKeyVersions, ifActiveIn: controllers)
+            }
             return try await propose(command)
         case .leader(let gid, let addresses): return .leader(await node.calls.leader(of: gid, at: addresses))
         case .prepare(let shard, var source, let pace):

@@ -23,7 +23,7 @@ extension Node where Machine == GroupMachine {
     }
 
     private func needsKeySamples() throws -> Bool {
-        guard try activeVersion() >= .v3 else { return false }
+        guard try activeVersion().supports(.keySamples) else { return false }
         let snapshot: any ReadSnapshot = try engine.snapshot()
         defer { snapshot.close() }
         return try GroupReader(layout, in: snapshot).unsampledFamilies().contains {

@@ -65,7 +65,7 @@ extension Node {
         let row: [UInt8]? = try await appliedPolicyRow()
         guard row != authorizer.row else { return }
         guard try overwrites || AuthPolicy(row: row).revision < authorizer.policy.revision else { return }
-        guard try activeVersion() >= .v3 else {
+        guard try activeVersion().supports(.authentication) else {
             throw KvError(.busy, "the group has not activated the controller's cluster version yet")
         }
         _ = try await propose(GroupCommand.storePolicy(authorizer.policy).encoded)

@@ -69,6 +69,7 @@ extension Node: ReplicaTransport {
             await holdLogsIfUnverified()
         }
         try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
+        refreshKnownVersion()
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")
         return nil
     }

@@ -4,21 +4,37 @@ internal import Keyspace
 internal import Logging
 internal import RaftHost
 internal import RaftLog
+internal import Synchronization
+
+/// The highest applied version that was read. It is shared with the Raft driver, which must not take the node's lock.
+final class CachedVersion: Sendable {
+    private let rawValue: Atomic<UInt32> = Atomic(ClusterVersion.v2.rawValue)
+
+    var value: ClusterVersion { ClusterVersion(rawValue: rawValue.load(ordering: .relaxed)) }
+
+    func raise(to version: ClusterVersion) { rawValue.max(version.rawValue, ordering: .relaxed) }
+}
 
 /// The cluster version of one node.
 extension Node {
     /// Addresses a request to another member of this Raft group.
     var party: Party { Party(clusterID: clusterID, gid: options.gid, identity: groupIdentity) }
 
-    /// The version that this replica has applied.
+    /// A lower bound on `activeVersion()` that costs one atomic load. It can lag an activation by one poll of
+    /// `VersionActivator`, so call `activeVersion()` before refusing a request.
+    var knownVersion: ClusterVersion { cachedVersion.value }
+
+    func refreshKnownVersion() { _ = try? activeVersion() }
+
+    /// The version that this replica has applied. Also raises `knownVersion`.
     func activeVersion() throws(EngineError) -> ClusterVersion {
-        // Both shortcuts keep status requests off the disk outside a finalization.
-        if preparedVersion == .v2 { return .v2 }
-        if isAtNewestVersion { return .newest }
+        // A version is prepared before it is applied, so the disk is read only during a finalization.
+        let known = knownVersion
+        if known >= preparedVersion { return known }
         let snapshot: any ReadSnapshot = try engine.snapshot()
         defer { snapshot.close() }
         let version: ClusterVersion = try ClusterVersion(of: layout, in: snapshot)
-        if version == .newest { isAtNewestVersion = true }
+        cachedVersion.raise(to: version)
         return version
     }
 
@@ -26,7 +42,7 @@ extension Node {
 
     var versions: NodeStatus.Versions {
         NodeStatus.Versions(
-            build: serverBuild, supported: ClusterVersion.supported, active: (try? activeVersion()) ?? .v2,
+            build: serverBuild, supported: ClusterVersion.supported, active: (try? activeVersion()) ?? knownVersion,
             prepared: preparedVersion)
     }
 
@@ -48,8 +64,8 @@ extension Node {
         alarms[.unsupportedPeer] =
             addresses.isEmpty
             ? nil
-            : "release cada8d8 runs at \(addresses.joined(separator: ", ")) and cannot share a group with this build; "
-                + "upgrade all nodes of the cluster"
+            : "release 0.1.0 (cada8d8) runs at \(addresses.joined(separator: ", ")) and cannot share a group with "
+                + "this build; upgrade all nodes of the cluster"
     }
 
     func reportUnsupportedEntry() {

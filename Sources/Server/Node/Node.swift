@@ -46,7 +46,7 @@ final class Node<Machine: StateMachine>: Sendable {
     private let end: (stream: AsyncStream<Never>, continuation: AsyncStream<Never>.Continuation) =
         AsyncStream.makeStream()
 
-    private let cachedVersion: CachedVersion = CachedVersion()
+    let cachedVersion: CachedVersion = CachedVersion()
 
     private struct State {
         var core: NodeCore
@@ -141,6 +141,7 @@ final class Node<Machine: StateMachine>: Sendable {
             }
         }
         pacerTask = Task { await pacer.run() }
+        refreshKnownVersion()
     }
 
     // What each frame asks for is compiled for a group's machine: it would look types up at run time (decision 0058).
@@ -156,11 +157,6 @@ final class Node<Machine: StateMachine>: Sendable {
         return state.withLock { $0.core.condition }?.obstacle
             ?? alarms[.unsupportedEntry].map { NodeStatus.Obstacle(.unknown, $0) }
             ?? host?.status.condition.map { NodeStatus.Obstacle(.storage, $0.description) }
-    }
-    /// Caches `activeVersion()`, which never decreases.
-    var isAtNewestVersion: Bool {
-        get { cachedVersion.isNewest.load(ordering: .relaxed) }
-        set { cachedVersion.isNewest.store(newValue, ordering: .relaxed) }
     }
 
     /// Set when the replica has stopped for good.
@@ -297,8 +293,7 @@ final class Node<Machine: StateMachine>: Sendable {
         configuration.driver.core.isThrifty = !options.isController
         if !options.isController {
             configuration.driver.timing = { [cachedVersion] payload, time in
-                GroupCommand.timed(
-                    payload, at: time, version: cachedVersion.isNewest.load(ordering: .relaxed) ? .newest : .v2)
+                GroupCommand.timed(payload, at: time, version: cachedVersion.value)
             }
         }
         configuration.clientLoop = links.loop
@@ -558,9 +553,4 @@ extension RaftCore.Resignation {
         case .isRemoved: "it was removed from the group"
         }
     }
-}
-
-/// Shared with the Raft driver, which must not take the node's lock.
-private final class CachedVersion: Sendable {
-    let isNewest: Atomic<Bool> = Atomic(false)
 }

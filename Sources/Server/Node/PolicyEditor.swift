@@ -24,7 +24,7 @@ struct PolicyEditor: Sendable {
     /// Returns the new revision, and the nodes that did not confirm it.
     func commit(_ change: AuthChange, requestID: [UInt8], force: Bool) async throws -> (UInt64, pending: [String]) {
         let addresses: [String] = try await otherNodes()
-        try VersionGate.checkFeature("authentication", needs: .v3, active: node.activeVersion())
+        try VersionGate.checkFeature(.authentication, active: node.activeVersion())
         if change == .setEnabled(true), !node.access.authorizer.policy.isEnabled {
             let states: [AuthCalls.NodeState: [String]] = await push(nil, to: addresses)
             if let open = states[.acceptsPlaintext] {

@@ -73,7 +73,7 @@ final class LocalGroup: Sendable {
     var isLeader: Bool { node.host?.status.role == .leader }
 
     /// The group has activated cluster version 3, so every node of the cluster can decode a command batch.
-    var supportsBatches: Bool { node.isAtNewestVersion }
+    var supportsBatches: Bool { node.knownVersion.supports(.commandBatches) }
 
     /// Like `supportsBatches`, but it reads the stored version while the cached one may be stale.
     var isAtVersion3: Bool { (try? node.activeVersion()) ?? .v2 >= .v3 }

@@ -68,7 +68,8 @@ extension RequestPipeline {
             case .needsNewerLogTime: return nil
             case .refused(let refusal): return .failure(refusal)
             case .done(var outcome):
-                if batch.count == 1, outcome.answers.contains(.absent), group.node.isAtNewestVersion {
+                if batch.count == 1, outcome.answers.contains(.absent), group.node.knownVersion.supports(.absenceGuards)
+                {
                     outcome.readVersion = try reader.readVersion(of: batch.first.shard(of: shardCount))
                 }
                 return .success(.transacted(outcome))

@@ -16,7 +16,8 @@ extension RequestPipeline {
         }
         if request.isFollowerRead {
             // Before cluster version 3, the leader may be unable to decode a ReadIndex request.
-            request.isFollowerRead = request.isRead && group?.node.isAtNewestVersion == true && group?.isLeader == false
+            request.isFollowerRead =
+                request.isRead && group?.node.knownVersion.supports(.followerReads) == true && group?.isLeader == false
         }
         guard request.routing == .localFirst, group == nil || !request.isSlotlessScript else { return }
         // The forwarder's session lets a popped element survive a change of leader, so even a leader forwards pops.

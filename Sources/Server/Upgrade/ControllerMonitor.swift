@@ -44,7 +44,8 @@ final class ControllerMonitor: Sendable {
 
     /// Finalization verifies every replica, so later leaders need not wait for a check.
     private var isUnverified: Bool {
-        (try? node.activeVersion()) ?? .v2 < .v3 && state.withLock { $0.verifiedTerm } != node.host?.status.term
+        (try? node.activeVersion())?.supports(.consistencyChecks) != true
+            && state.withLock { $0.verifiedTerm } != node.host?.status.term
     }
 
     /// Returns when the task is cancelled.
@@ -127,7 +128,7 @@ final class ControllerMonitor: Sendable {
         }
         return ControllerCheck(
             own: own, peers: Dictionary(peers) { first, _ in first }, quorum: membership.quorum,
-            isFirstCheck: isUnverified, isFinalized: try node.activeVersion() >= .v3)
+            isFirstCheck: isUnverified, isFinalized: try node.activeVersion().supports(.consistencyChecks))
     }
 
     private func ownership(for check: ControllerCheck) async -> ShardOwnership {
@@ -145,7 +146,7 @@ final class ControllerMonitor: Sendable {
 extension ControllerMonitor: ExportVerifier {
     /// Refuses a state that a member at the same log index contradicts. The leader's next check repairs the difference.
     func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
-        guard try node.activeVersion() >= .v3 else { return try await export(nil) }
+        guard try node.activeVersion().supports(.quorumConfirmation) else { return try await export(nil) }
         if let receiver { node.host?.retainLog(for: receiver) }
         node.host?.expedite()
         let snapshot: any ReadSnapshot = try node.engine.snapshot()

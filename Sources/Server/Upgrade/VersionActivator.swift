@@ -66,15 +66,16 @@ extension VersionActivator where Machine == ControllerMachine {
 extension VersionActivator where Machine == GroupMachine {
     private static var pollInterval: Milliseconds { 500 }
 
-    /// Throws unless this group has activated the controller's current version.
-    func requireVersion(of controllers: ControllerLink) async throws {
-        guard try node.activeVersion() < .newest else { return }
-        guard let version = await controllers.version(of: node.clusterID), try node.activeVersion() >= version else {
+    /// Throws if this group lacks a feature that the controller may have. A group that has it needs no controller.
+    func require(_ feature: ClusterFeature, ifActiveIn controllers: ControllerLink) async throws {
+        guard try !node.activeVersion().supports(feature) else { return }
+        guard let version = await controllers.version(of: node.clusterID), !version.supports(feature) else {
             throw KvError(.busy, "the group has not activated the controller's cluster version yet")
         }
     }
 
-    /// Activates the controller's version in this group. Returns once the newest version is active.
+    /// Activates the controller's version in this group, and keeps `knownVersion` current on every replica. Returns once
+    /// the newest version is active.
     func follow(_ controllers: ControllerLink) async {
         var lastFailure: String?
         await node.repeatOnChange {

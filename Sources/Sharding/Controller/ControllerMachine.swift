@@ -125,7 +125,7 @@ public struct ControllerMachine: StateMachine {
             try state.store(in: &context)
             try load(in: &context)
         case .changeAuth:
-            guard try ClusterVersion(in: context) < .v3 else { return nil }
+            guard try !ClusterVersion(in: context).supports(.authentication) else { return nil }
             return .refused(ControllerRefusal(.precondition, "users and roles need cluster version 3"))
         default: return nil
         }
@@ -136,7 +136,9 @@ public struct ControllerMachine: StateMachine {
     @discardableResult
     private mutating func record(_ next: HeldMap, in context: inout ApplyContext) throws(EngineError) -> ShardMap {
         var next: HeldMap = next
-        if !next.map.resetEpochs.isEmpty, try ClusterVersion(in: context) < .v3 { next.map.resetEpochs = [:] }
+        if !next.map.resetEpochs.isEmpty, try !ClusterVersion(in: context).supports(.shardResets) {
+            next.map.resetEpochs = [:]
+        }
         if next.hold != hold {
             context.setStateRow(Self.holdKey, next.hold?.encoded)
             hold = next.hold

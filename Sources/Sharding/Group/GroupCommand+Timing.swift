@@ -10,13 +10,13 @@ extension GroupCommand {
     /// Version 2 cannot log the bounds, so its leader adjusts the expiries itself.
     package static func timed(_ payload: [UInt8], at time: GroupTime?, version: ClusterVersion) -> [UInt8]? {
         if payload == encodedPassTime {
-            return version >= .v3 ? TimeBounds(time)?.prefixing(payload) ?? payload : payload
+            return version.supports(.timeBounds) ? TimeBounds(time)?.prefixing(payload) ?? payload : payload
         }
         guard time?.isExact != true, PlainPut(encoded: payload) == nil,
             let command = try? GroupCommand(encoded: payload), command.needsTimeBounds
         else { return payload }
         guard let time, let bounds = TimeBounds(time) else { return nil }
-        if version >= .v3 { return bounds.prefixing(payload) }
+        if version.supports(.timeBounds) { return bounds.prefixing(payload) }
         guard case .execute(let batch, let session) = command, batch.count == 1 else { return payload }
         return GroupCommand.execute(CommandBatch(bounds.adjust(batch.first, at: time.stamp)), session).proposal
     }

@@ -11,7 +11,7 @@ extension GroupMachine {
     mutating func recordDeletion(
         of key: some Collection<UInt8>, row: [UInt8]? = nil, in shard: ShardID, at index: LogIndex
     ) {
-        guard version >= .v3 else { return }
+        guard version.supports(.absenceGuards) else { return }
         let written: LogIndex? = row?.withUnsafeBytes {
             self.index(ofVersion: KeyRows.version(ofRecord: $0), in: shard)
         }

@@ -277,16 +277,16 @@ extension GroupMachine {
         // wrong must not carry that into all that is here.
         let now = groupTime(in: context)
         if activation.logTime > now, plant != .forgetsTimeShift { record.timeShift = activation.logTime - now }
-        if version >= .v3, plant != .forgetsTimeShift {
+        if version.supports(.timeBounds), plant != .forgetsTimeShift {
             record.startClock(at: activation.logTime, logTime: now, timeBounds)
         }
         try findPadding(in: shard.shard, &context)
         // Whoever has read a key there must see here that it was written since.
         if activation.version > index, plant != .versionsStartAnew { record.versionShift = activation.version - index }
-        if version >= .v3 {
+        if version.supports(.uniqueKeyVersions) {
             record.versionShift = record.versionShift.addingClamped(try KeyVersions.margin(in: context))
-            deletions.recordArrival(of: shard.shard, at: index)
         }
+        if version.supports(.absenceGuards) { deletions.recordArrival(of: shard.shard, at: index) }
         setRecord(shard.shard, record)
         return .stepped
     }

@@ -12,7 +12,9 @@ extension GroupMachine {
     ) throws(EngineError) -> GroupReply {
         let before: ShardRecord? = shards[shard]
         let reply: GroupReply = step(&self, &context)
-        guard version >= .v3, var record = shards[shard], record.epoch != before?.epoch else { return reply }
+        guard version.supports(.uniqueKeyVersions), var record = shards[shard], record.epoch != before?.epoch else {
+            return reply
+        }
         let floor: UInt64 = KeyVersions.floor(ofEpoch: record.epoch).addingClamped(try KeyVersions.margin(in: context))
         record.versionShift = max(before?.versionShift ?? 0, floor)
         setRecord(shard, record)
@@ -23,7 +25,7 @@ extension GroupMachine {
 
     /// Replaces a copy from before `shard.epoch` by an empty shard.
     mutating func reset(_ shard: ShardEpoch, in context: inout ApplyContext) -> GroupReply {
-        guard version >= .v3 else { return .outOfStep("resetting a shard needs cluster version 3") }
+        guard version.supports(.shardResets) else { return .outOfStep("resetting a shard needs cluster version 3") }
         guard let before = shards[shard.shard], before.isVoid(afterResetAt: shard.epoch) else { return .stepped }
         context.unmapFamily(ShardRecord.family(shard.shard))
         context.unmapFamily(ChangeRows.family(shard.shard))

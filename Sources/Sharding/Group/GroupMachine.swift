@@ -132,7 +132,7 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> GroupReply {
-        timeBounds = version >= .v3 ? TimeBounds(prefixOf: entry.payload) : nil
+        timeBounds = version.supports(.timeBounds) ? TimeBounds(prefixOf: entry.payload) : nil
         isVersioned = entry.payload.first == GroupCommand.versioned || timeBounds != nil
         if let put = PlainPut(encoded: entry.payload) {
             return try entry.payload.withUnsafeBufferPointer { (command) throws(EngineError) in
@@ -203,7 +203,7 @@ public struct GroupMachine: StateMachine {
         case .thaw(let shard):
             return try takeOver(shard.shard, at: entry.index, in: &context) { $0.thaw(shard, in: &$1) }
         case .storePolicy(let policy):
-            guard version >= .v3 else { return .outOfStep("users and roles need cluster version 3") }
+            guard version.supports(.authentication) else { return .outOfStep("users and roles need cluster version 3") }
             AuthPolicy.store(row: policy.row, in: &context)
             return .stepped
         case .activateVersion(let activation):

@@ -35,7 +35,7 @@ extension GroupMachine {
         _ key: UnsafeRawBufferPointer, exists: Bool, _ shard: ShardID, _ family: FamilyID, at index: LogIndex,
         _ context: inout ApplyContext
     ) throws(EngineError) {
-        guard version >= .v3, KeySample.includes(key) else { return }
+        guard version.supports(.keySamples), KeySample.includes(key) else { return }
         let before: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))
         var sample: KeySample = before
         if !sample.frontier.isEmpty { try Self.backfill(&sample, in: family, context) }
@@ -52,7 +52,7 @@ extension GroupMachine {
     mutating func backfillSample(in served: [ShardID], at index: LogIndex, _ context: inout ApplyContext)
         throws(EngineError)
     {
-        guard version >= .v3 else { return }
+        guard version.supports(.keySamples) else { return }
         for shard in served {
             guard let family = context.families[ShardRecord.family(shard)] else { continue }
             var sample: KeySample = KeySample(row: try context.get(family, [KeyRows.sample]))

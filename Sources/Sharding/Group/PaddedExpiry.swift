@@ -88,7 +88,7 @@ extension GroupMachine {
 
     /// Call it when a shard starts or resumes service.
     mutating func findPadding(in shard: ShardID, _ context: inout ApplyContext) throws(EngineError) {
-        guard version >= .v3, let family = context.families[ShardRecord.family(shard)] else { return }
+        guard version.supports(.timeBounds), let family = context.families[ShardRecord.family(shard)] else { return }
         if try !paddingRows(in: family, limit: 1, context).isEmpty { setHasPadding(true, in: &context) }
     }
 

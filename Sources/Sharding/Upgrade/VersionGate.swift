@@ -3,6 +3,11 @@ package import Keyspace
 /// The checks that keep data of a cluster version away from nodes and groups that lack it.
 package enum VersionGate {
     /// Refuses a feature until its version is active.
+    package static func checkFeature(_ feature: ClusterFeature, active: ClusterVersion) throws(KvError) {
+        try checkFeature(feature.name, needs: feature.version, active: active)
+    }
+
+    /// Refuses a command, option or operation until `required` is active.
     package static func checkFeature(
         _ feature: String, needs required: ClusterVersion, active: ClusterVersion
     ) throws(KvError) {

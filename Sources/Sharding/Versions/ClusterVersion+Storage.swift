@@ -39,8 +39,20 @@ extension ClusterVersion {
     }
 
     /// The oldest node directory format that builds without this version refuse to open.
-    public var directoryFormat: Int { self >= .v3 ? 5 : 4 }
+    public var directoryFormat: Int {
+        switch self {
+        case ...ClusterVersion.v2: 4
+        case .v3: 5
+        default: 6
+        }
+    }
 
     /// The newest version that a node directory of this format may hold.
-    public init(directoryFormat: Int) { self = directoryFormat >= 5 ? .v3 : .v2 }
+    public init(directoryFormat: Int) {
+        switch directoryFormat {
+        case ...4: self = .v2
+        case 5: self = .v3
+        default: self = .v4
+        }
+    }
 }

@@ -238,7 +238,7 @@ extension World {
 
     /// Runs with an injected bug leave it out: it would hide some bugs from the invariants that must find them.
     func comparesReplicas(_ node: Int) throws -> Bool {
-        try options.plant == nil && nodes[node].group != .controller && activeVersion(node) >= .v3
+        try options.plant == nil && nodes[node].group != .controller && activeVersion(node).supports(.consistencyChecks)
     }
 
     /// - Parameter purpose: `nil` for a trusted copy.

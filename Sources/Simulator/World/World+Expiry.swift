@@ -82,7 +82,7 @@ extension World {
         for trim in (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.trims?[entry.index] ?? [] {
             noteTrim(of: trim.key, to: trim.expiry, by: gid)
         }
-        let isFinalized: Bool = initialVersion >= .v3 || expiries.finalized.contains(gid)
+        let isFinalized: Bool = initialVersion.supports(.timeBounds) || expiries.finalized.contains(gid)
         switch (try? GroupCommand(encoded: entry.payload), reply) {
         case (.activateVersion?, .stepped): expiries.finalized.insert(gid)
         case (.freeze(let shard, _)?, .stepped), (.activate(let shard, _)?, .stepped):
@@ -158,7 +158,7 @@ extension World {
     /// A read sees no key expire early. Once faults have ended, it sees none long after its TTL.
     mutating func checkExpiry(of read: KvTransaction, _ outcome: KvOutcome, in shard: ShardID, _ node: Int) throws {
         try checkNotEarly(shard, at: outcome.time, in: nodes[node].group)
-        guard isHealed, !isEnding, !knobs.isSlow, initialVersion >= .v3, expiries.lastUntrusted.isEmpty,
+        guard isHealed, !isEnding, !knobs.isSlow, initialVersion.supports(.timeBounds), expiries.lastUntrusted.isEmpty,
             groups[nodes[node].group].ailing == nil
         else { return }
         for case (let step, .value(_, let expiry?, _)) in zip(read.steps, outcome.answers) {

@@ -200,7 +200,7 @@ extension World {
             note(leader, "remove \(nodes[node].name)")
         } else {
             // A former member could catch up without a snapshot. A real leader refuses every such directory.
-            if options.upgrades, nodes[node].directory.hasJoined, nodes[node].directory.prepared == .v2 { return }
+            if options.upgrades, nodes[node].directory.hasJoined, nodes[node].directory.prepared < .newest { return }
             if nodes[node].life == 0 { try start(node) }
             post(
                 .change(.add(id, address: nodes[node].address, incarnation: nodes[node].incarnation)), to: leader)

@@ -4,16 +4,21 @@ internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// The `upgrade` scenario: nodes move between release 70b7754 and this build, and an operator finalizes, under all faults.
+/// The `upgrade` scenario: nodes move between an old release and this build, and an operator finalizes, under all faults.
 ///
-/// Both builds share the rules of version 2. A node on the old build serves no upgrade request and activates nothing. The
-/// run fails if a member holds version 3 in a directory that the old build would open.
+/// Both builds share the rules of `initialVersion`. A node on the old build prepares and activates nothing newer. The
+/// run fails if a member holds a newer version in a directory that the old build would open.
 extension World {
     private static let requestTimeout: UInt64 = 1_000
 
-    /// The version at which groups bootstrap. One seed in four stays at version 2, like a cluster that is never finalized.
+    /// The version at which groups bootstrap. Outside the `upgrade` scenario, half of the seeds stay at an old version,
+    /// like a cluster that is never finalized.
     var initialVersion: ClusterVersion {
-        options.upgrades || options.seed % 4 == 0 && !options.usesCollections ? .v2 : .newest
+        switch options.seed % (options.upgrades ? 2 : 4) {
+        case 0: options.usesCollections ? ClusterFeature.collections.version : .v2
+        case 1: .v3
+        default: .newest
+        }
     }
 
     func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {
@@ -23,11 +28,12 @@ extension World {
 
     /// Picks the build for a process that starts. Rollbacks become rarer over time.
     mutating func chooseBuild(_ node: Int) {
-        guard options.upgrades else { return nodes[node].directory.prepared = initialVersion }
-        let canRollBack: Bool = nodes[node].directory.prepared == .v2 && !isHealed
+        nodes[node].directory.prepared = max(nodes[node].directory.prepared, initialVersion)
+        guard options.upgrades else { return }
+        let canRollBack: Bool = nodes[node].directory.prepared == initialVersion && !isHealed
         let isOld: Bool = canRollBack && chance(now < 1_000 ? 80 : now < 3_000 ? 40 : 15)
         if isOld, nodes[node].life > 0, nodes[node].build == .newest { report.rollbacks += 1 }
-        nodes[node].build = isOld ? .v2 : .newest
+        nodes[node].build = isOld ? initialVersion : .newest
         note(node, "runs a build that supports version \(nodes[node].build)")
     }
 
@@ -36,7 +42,7 @@ extension World {
         guard !isEnding else { return }
         queue.schedule(.upgrade, at: now + delay(200))
         try checkMapMatchesRecords()
-        let old: [Int] = nodes.indices.filter { nodes[$0].isUp && nodes[$0].build == .v2 }
+        let old: [Int] = nodes.indices.filter { nodes[$0].isUp && nodes[$0].build < .newest }
         for node in old where isHealed || chance(15) { try crash(node, powerFails: false) }
         let survey: UpgradeSurvey = try survey()
         switch survey.next {

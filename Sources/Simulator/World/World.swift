@@ -149,7 +149,7 @@ public struct World {
         knobs = Knobs(&random, options)
         model = ClusterModel(shardCount: knobs.shardCount)
         report = Report(seed: options.seed)
-        model.keepsVersionsUnique = initialVersion >= .v3
+        model.keepsVersionsUnique = initialVersion.supports(.uniqueKeyVersions)
     }
 
     /// Runs one seed. `trace` gets one line for each event.

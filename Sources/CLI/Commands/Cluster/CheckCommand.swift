@@ -38,7 +38,7 @@ struct CheckCommand: AsyncParsableCommand {
         if let gid, groups.isEmpty {
             throw ClientError(.failedPrecondition, "group \(gid) has not joined; see `flotilla group status`")
         }
-        do { try VersionGate.checkFeature("`group check`", needs: .v3, active: survey.upgrade.active) } catch {
+        do { try VersionGate.checkFeature(.consistencyChecks, active: survey.upgrade.active) } catch {
             throw ClientError(.failedPrecondition, error.message)
         }
         var results: [CheckOutput] = []

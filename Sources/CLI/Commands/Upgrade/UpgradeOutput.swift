@@ -25,10 +25,12 @@ struct UpgradeOutput: Encodable {
         var condition: String?
     }
 
-    private static let protectionsOfVersion3: [String] = [
-        "consistency checks and repair of shards", "quorum confirmation of migrations, snapshots and backups",
-        "TTL bounds across migrations and past clock errors", "unique key versions after forced commands",
-        "WATCH on absent keys",
+    private static let protections: KeyValuePairs<ClusterFeature, String> = [
+        .consistencyChecks: "consistency checks and repair of shards",
+        .quorumConfirmation: "quorum confirmation of migrations, snapshots and backups",
+        .timeBounds: "TTL bounds across migrations and past clock errors",
+        .uniqueKeyVersions: "unique key versions after forced commands",
+        .absenceGuards: "WATCH on absent keys",
     ]
 
     var state: State
@@ -49,7 +51,7 @@ struct UpgradeOutput: Encodable {
             }
         activeVersion = upgrade.active
         targetVersion = upgrade.target
-        inactiveProtections = upgrade.active >= .v3 ? [] : Self.protectionsOfVersion3
+        inactiveProtections = Self.protections.filter { !upgrade.active.supports($0.key) }.map { $0.value }
         nodes = upgrade.nodes.map { node in
             Node(
                 groupId: node.gid, address: node.address, reachable: node.versions != nil, build: node.versions?.build,

@@ -1,0 +1,54 @@
+/// A log command, message or apply rule that needs a cluster version. A released feature never changes its version.
+package enum ClusterFeature: CaseIterable, Sendable {
+    /// Several transactions in one log entry or forwarded request.
+    case commandBatches
+    case followerReads
+    /// Guards that fail if an absent key was written and deleted again.
+    case absenceGuards
+    /// Hashes, lists, sets, sorted sets, streams and bit commands.
+    case collections
+    case scripts
+    /// Logged bounds on true time, shard clocks and padded expiries.
+    case timeBounds
+    case authentication
+    /// Comparison and repair of replicas.
+    case consistencyChecks
+    /// A quorum confirms the content of each migration, snapshot and backup.
+    case quorumConfirmation
+    /// Key versions keep rising after a forced command or a restore.
+    case uniqueKeyVersions
+    /// A lost shard starts empty, and its older copies become void.
+    case shardResets
+    case keySamples
+
+    /// The cluster version that introduced the feature.
+    package var version: ClusterVersion {
+        switch self {
+        case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
+            .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
+            .v3
+        }
+    }
+
+    /// The subject of the error "… needs cluster version N".
+    package var name: String {
+        switch self {
+        case .commandBatches: "a command batch"
+        case .followerReads: "a follower read"
+        case .absenceGuards: "WATCH on absent keys"
+        case .collections: "a collection or bit command"
+        case .scripts: "a script"
+        case .timeBounds: "a TTL with time bounds"
+        case .authentication: "authentication"
+        case .consistencyChecks: "the consistency check"
+        case .quorumConfirmation: "quorum confirmation"
+        case .uniqueKeyVersions: "keeping key versions unique"
+        case .shardResets: "resetting a shard"
+        case .keySamples: "key sampling"
+        }
+    }
+}
+
+extension ClusterVersion {
+    package func supports(_ feature: ClusterFeature) -> Bool { self >= feature.version }
+}
