@@ -350,7 +350,7 @@ def a_directory_of_another_engine_is_refused_unchanged(engine):
         with open(path) as file:
             identity = file.read()
         with open(path, "w") as file:
-            file.write(identity.replace('"format" : 5', '"format" : 99'))
+            file.write(json.dumps({**json.loads(identity), "format": 99}))
         before = checksums()
         done = subprocess.run([PROGRAM] + node.arguments(), capture_output=True, timeout=60)
         text = done.stderr.decode()

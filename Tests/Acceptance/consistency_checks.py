@@ -19,7 +19,7 @@ def filled_cluster(engine, interval=0, groups=(100,), shards=1, **options):
         cluster.group_options = ["--check-interval", str(interval)]
         cluster.up().put_many(list(DATA.items()))
         cluster.wait_replicas_agree(100)
-        wait_for("version 3", lambda: cluster.json("upgrade", "status")["state"] == "finalized")
+        wait_for("the newest version", lambda: cluster.json("upgrade", "status")["state"] == "finalized")
         yield cluster
 
 

@@ -7,16 +7,21 @@ import tempfile
 from pathlib import Path
 
 from checks import check
-from cluster_fixtures import STORE, fixture_cluster, format_in, read_keys
+from cluster_fixtures import PASSWORD, STORE, fixture_cluster, format_in, read_keys, unpack
 from harness import MIXED, PROGRAM, Cluster, require
 
-
-def small_cluster(engine: str) -> Cluster:
-    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4)
+DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6}
 
 
-def unpack(archive: Path, directory: str) -> None:
-    subprocess.run(["tar", "-xzf", archive, "-C", directory], check=True)
+def small_cluster(engine: str, secure: bool = False) -> Cluster:
+    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, secure=secure)
+
+
+def require_stored_login(cluster: Cluster) -> None:
+    login = {"FLOTILLA_USER": "kim", "FLOTILLA_PASSWORD": PASSWORD}
+    cluster.run("kv", "get", "key2", env=login)
+    code, _, error = cluster.cli("kv", "put", "key2", "new", env=login)
+    require(code == 1 and "permission denied" in error, f"exit {code}: {error}")
 
 
 def flotilla(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
@@ -38,29 +43,39 @@ def nodes_start_from_every_directory_format(engine: str) -> None:
     require(len(fixtures) >= 2, f"fixtures are missing: {fixtures}")
     for fixture in fixtures:
         expected = json.loads((fixture / "keys.json").read_text())
-        with fixture_cluster(engine) as cluster:
+        with fixture_cluster(engine, secure="users" in expected) as cluster:
             unpack(fixture / "nodes.tar.gz", cluster.path)
             for node in cluster.nodes:
                 cluster.run("snapshot", "verify", node.directory)
             cluster.start()
             cluster.ready()
             require(read_keys(cluster) == expected, f"{fixture}: the keys differ")
+            if "users" in expected:
+                require_stored_login(cluster)
             cluster.run("kv", "cas", "key2", expected["values"]["key2"], "new")
 
 
 @check(["lmdb"])
 def every_archive_format_restores_values_ttls_and_versions(engine: str) -> None:
-    fixtures = sorted(STORE.glob("archive-*-ttl"))
+    fixtures = sorted(keys.parent for keys in STORE.glob("archive-*/keys.json"))
     require(fixtures, "fixtures are missing")
     for fixture in fixtures:
         expected = json.loads((fixture / "keys.json").read_text())
-        with small_cluster(engine) as cluster:
+        with small_cluster(engine, secure="users" in expected) as cluster:
+            restored = f"{cluster.path}/restored"
+            for node in cluster.nodes:
+                node.directory = f"{restored}/{Path(node.directory).name}"
             cluster.run(
-                "snapshot", "restore", "--from", f"{fixture}/backup", "--out", cluster.path, "--engine", engine,
+                "snapshot", "restore", "--from", f"{fixture}/backup", "--out", restored, "--engine", engine,
                 "--controllers", cluster.endpoints, "--group", f"100={cluster.addresses[100][0]}")
             cluster.start()
             cluster.ready()
             require(read_keys(cluster) == expected, f"{fixture}: the keys differ after restore --out")
+            if "users" in expected:
+                require_stored_login(cluster)
+            formats = {format_in(Path(node.directory, "FLOTILLA")) for node in cluster.nodes}
+            needed = DIRECTORY_FORMAT_OF_ARCHIVE[format_in(fixture / "backup/MANIFEST.json")]
+            require(formats == {needed}, f"{fixture} was restored to directory formats {formats}")
         with small_cluster(engine).up() as cluster:
             # A copy, because the restore writes its progress next to the archive.
             snapshot = shutil.copytree(fixture / "snapshot", f"{cluster.path}/snapshot")
@@ -73,11 +88,12 @@ def every_archive_format_restores_values_ttls_and_versions(engine: str) -> None:
 @check(["lmdb"])
 def current_formats_have_fixtures(engine: str) -> None:
     with small_cluster(engine).up() as cluster:
+        cluster.run("upgrade", "finalize")
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
         directory = format_in(Path(cluster.group(100)[0].directory, "FLOTILLA"))
         archive = format_in(Path(cluster.path, "backup/MANIFEST.json"))
-        require((directory >= 5) == (archive >= 2), f"directory format {directory} gave archive format {archive}")
-        for name in (f"node-directory-{directory}", f"archive-{archive}-ttl"):
+        require(DIRECTORY_FORMAT_OF_ARCHIVE[archive] == directory, f"format {directory} gave archive format {archive}")
+        for name in (f"node-directory-{directory}-users", f"archive-{archive}-users"):
             require((STORE / name).exists(), f"no {name}; run scripts/generate fixtures --binary output/flotilla")
 
 

@@ -10,6 +10,7 @@ import os
 import random
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -275,6 +276,11 @@ class Cluster:
         if not os.path.exists(stem + ".crt"):
             self.run("cert", "create-client", user, "--certs-dir", self.certs)
         return stem + ".crt", stem + ".key"
+
+    def tls_context(self, user="admin"):
+        context = ssl.create_default_context(cafile=os.path.join(self.certs, "ca.crt"))
+        context.load_cert_chain(*self.client_certificate(user))
+        return context
 
     def environment(self, overrides=None):
         """For a client process. An empty value unsets a FLOTILLA_* variable."""

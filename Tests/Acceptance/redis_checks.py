@@ -25,8 +25,10 @@ NO_ELECTIONS = "beside others a leader may lose its office for want of processor
 class Line:
     """A connection that says what it got, to the byte."""
 
-    def __init__(self, port, timeout=10):
+    def __init__(self, port, timeout=10, tls=None):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.file = self.socket.makefile("rb")
 
     def __enter__(self):
@@ -35,9 +37,18 @@ class Line:
     def __exit__(self, *_):
         self.socket.close()
 
-    def send(self, *words):
+    @staticmethod
+    def encode(words):
         words = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-        self.socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+        return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
+
+    def send(self, *words):
+        self.socket.sendall(self.encode(words))
+
+    def pipeline(self, *commands):
+        """Sends all commands in one write, and returns their replies."""
+        self.socket.sendall(b"".join(map(self.encode, commands)))
+        return [self.answer() for _ in commands]
 
     def ask(self, *words):
         self.send(*words)

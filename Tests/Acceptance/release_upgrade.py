@@ -8,9 +8,11 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from cluster_fixtures import has_users
 from harness import PROGRAM, Cluster, Writers, require, wait_for
 from stored_rows import directory_format
 from upgrade_checks import KEYS, controller_maps, upgrade_state, wait_for_one_map
+from version_features import PROXY, require_version_3_features
 
 
 def run_old(old, *arguments):
@@ -123,12 +125,46 @@ def rolling(old):
         print("the old build can neither open a directory nor join")
 
 
+def enable_authentication(cluster):
+    wait_for("version 3", lambda: all(node_status(node)["clusterVersion"] >= 3 for node in cluster.nodes))
+    cluster.run("user", "add", "admin", "--role", "admin", "--no-password")
+    cluster.run("auth", "enable")
+
+
+def version_3_features(old):
+    if not has_users(old):
+        print("the old build has no version 3 features")
+        return
+    with Cluster("mixed", groups=(100,), server=old, resp=PROXY, secure=True).up() as cluster:
+        def verify(stage, leader):
+            if cluster.leader(100).number != leader:
+                cluster.run("group", "transfer-leader", "--gid", "100", "--to", str(leader))
+            cluster.wait_replicas_agree(100)
+            require_version_3_features(cluster)
+            print(f"version 3 features work {stage}")
+
+        enable_authentication(cluster)
+        roll([node for node in cluster.nodes if node.number == 0], PROGRAM)
+        verify("with a new leader and old followers", leader=0)
+        verify("with an old leader and a new follower", leader=1)
+        roll([node for node in cluster.nodes if node.number != 0], PROGRAM)
+        verify("before finalization", leader=2)
+        roll(cluster.nodes, old)
+        verify("after a rollback", leader=0)
+        roll(cluster.nodes, PROGRAM)
+        cluster.run("upgrade", "finalize", "--timeout", "50")
+        verify("after finalization", leader=1)
+
+
 def mixed_bootstrap(old):
-    with Cluster("mixed", groups=(100,)) as cluster:
+    with Cluster("mixed", groups=(100,), resp=PROXY, secure=has_users(old)) as cluster:
         restart(cluster.nodes[2], old)
         cluster.server = PROGRAM
         cluster.up()
         require(upgrade_state(cluster) == "blocked", "a cluster with an old initial member started finalizing")
+        if has_users(old):
+            enable_authentication(cluster)
+            require_version_3_features(cluster)
         print("a new cluster with an old initial member starts at the old version")
 
 
@@ -215,7 +251,7 @@ def mixed_group(old):
 
 if __name__ == "__main__":
     scenarios = {
-        "rolling": [rolling, mixed_bootstrap, old_group],
+        "rolling": [rolling, version_3_features, mixed_bootstrap, old_group],
         "full-stop": [full_stop, replayed_join, old_backup_tool, mixed_group],
     }
     for scenario in scenarios[sys.argv[1]]:

@@ -13,7 +13,10 @@ from checks import check
 from harness import ROOT, Cluster, built, require
 
 SAMPLES = Path(ROOT, "Tests/Compatibility")
-RELEASES = sorted(path.name for path in SAMPLES.iterdir() if path.is_dir())
+
+
+def releases_with(sample: str) -> list[str]:
+    return sorted(path.parent.name for path in SAMPLES.glob(f"*/{sample}"))
 
 
 def run(*command: str | Path) -> None:
@@ -41,7 +44,7 @@ def compile_sample(sample: Path, directory: str) -> Path:
     return program
 
 
-@check(RELEASES, builds=["flotilla"])
+@check(releases_with("ReplicatedCounter"), builds=["flotilla"])
 def released_counter_sample_runs(release: str) -> None:
     with tempfile.TemporaryDirectory() as directory:
         program = compile_sample(SAMPLES / release / "ReplicatedCounter", directory)
@@ -49,7 +52,7 @@ def released_counter_sample_runs(release: str) -> None:
 
 
 # The unit tests are the only product that builds EngineConformance.
-@check(RELEASES, builds=["flotilla", "flotillaPackageTests"])
+@check(releases_with("LibraryTour"), builds=["flotilla", "flotillaPackageTests"])
 def released_library_sample_runs(release: str) -> None:
     with Cluster("lmdb", replicas=1, controllers=1, shards=4) as cluster:
         program = compile_sample(SAMPLES / release / "LibraryTour", cluster.path)

@@ -41,6 +41,12 @@ class StoredRows:
     def last_index(self):
         return int.from_bytes(self.database.execute(f"SELECT max(k) FROM f{self.log}").fetchone()[0], "big")
 
+    def entries(self):
+        """Yields (is_command, stamp, payload) for each log entry. Terms must be below 128."""
+        for (row,) in self.database.execute(f"SELECT v FROM f{self.log} ORDER BY k"):
+            end = next(offset for offset in range(6, len(row)) if row[offset] < 0x80) + 1
+            yield row[5] == 0, sum((byte & 0x7F) << 7 * place for place, byte in enumerate(row[6:end])), row[end:]
+
     def put_entry(self, index, payload):
         """Writes a command with the term of the entry before it, which must be below 128."""
         entry = self.get(self.log, struct.pack(">Q", index - 1))[4:5] + b"\0\0" + payload

@@ -3,11 +3,14 @@
 import signal
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 import rpc
 from checks import check
-from harness import Cluster, Writers, free_ports, require, wait_for
+from cluster_fixtures import STORE, fixture_cluster, format_in, unpack
+from harness import Cluster, Node, Writers, free_ports, require, wait_for
 from stored_rows import StoredRows, directory_format
+from version_features import PROXY, require_version_3_features
 
 KEYS = {f"key{number}": str(number) for number in range(100)}
 
@@ -61,8 +64,8 @@ def serve_http(node):
 @check(engines=["mixed"])
 def upgrade_new_cluster_starts_at_newest_version(engine):
     with Cluster(engine, groups=(100,)).up() as cluster:
-        wait_for("version 3", lambda: upgrade_state(cluster) == "finalized")
-        require({directory_format(node) for node in cluster.nodes} == {5}, "a directory is not at format 5")
+        wait_for("version 4", lambda: upgrade_state(cluster) == "finalized")
+        require({directory_format(node) for node in cluster.nodes} == {6}, "a directory is not at format 6")
         cluster_id = controller_maps(cluster)[0].cluster_id
         old_requests = [
             (0, "Controller/ReportGroup", rpc.controller_pb2.ReportGroupRequest(gid=100)),
@@ -76,7 +79,41 @@ def upgrade_new_cluster_starts_at_newest_version(engine):
                 response = rpc.unary(node.address, method, request, rpc.peer_pb2.CloseExportResponse)
             except rpc.Refused as refusal:
                 response = refusal
-            require("version 3" in str(response), f"{method} from an old build: {response}")
+            require("version 4" in str(response), f"{method} from an old build: {response}")
+
+
+@check(engines=["sqlite"])
+def upgrade_keeps_version_3_features_before_finalization(engine):
+    with fixture_cluster(engine, resp=PROXY, secure=True) as cluster:
+        def formats(name):
+            cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/{name}")
+            return {*map(directory_format, cluster.nodes)}, format_in(Path(cluster.path, name, "MANIFEST.json"))
+
+        unpack(STORE / f"node-directory-5-users/{engine}/nodes.tar.gz", cluster.path)
+        cluster.retain = 10_000
+        cluster.up(join=False)
+        # A new member learns the version from its snapshot.
+        cluster.addresses[100].append(f"127.0.0.1:{free_ports(1)[0]}")
+        cluster.resp_ports[100] += free_ports(1)
+        added = Node(cluster, 100, 1, engine)
+        cluster.nodes.append(added)
+        added.start()
+        wait_for("a new member", lambda: cluster.run("group", "member", "add", "1", added.address, "--gid", "100"))
+        cluster.wait_replicas_agree(100, count=2)
+        require_version_3_features(cluster)
+
+        added.kill(signal.SIGTERM)
+        with StoredRows(added) as rows:
+            require(any(payload[:1] == b"\x16" for _, _, payload in rows.entries()), "no log entry has time bounds")
+        converted = f"{added.directory}-lmdb"
+        cluster.run("snapshot", "convert", "--from", added.directory, "--to", converted, "--engine", "lmdb")
+        added.directory, added.engine = converted, "lmdb"
+        added.start()
+        wait_for("a pending finalization", lambda: upgrade_state(cluster) == "ready")
+        require(formats("before") == ({5}, 2), "release 0.2.0 cannot take over")
+        cluster.run("upgrade", "finalize", "--timeout", "50")
+        require(formats("after") == ({6}, 3), "release 0.2.0 is not locked out")
+        require_version_3_features(cluster)
 
 
 @check(engines=["sqlite"])
@@ -100,7 +137,7 @@ def upgrade_finalize_needs_every_node(engine):
             cluster.wait_settled()
         writers.verify()
         require(upgrade_state(cluster) == "finalized", "the upgrade is not finalized")
-        require("flotilla_cluster_version 3" in fetch("/metrics"), "version 3 is not in /metrics")
+        require("flotilla_cluster_version 4" in fetch("/metrics"), "version 4 is not in /metrics")
 
 
 @check(engines=["sqlite"])
