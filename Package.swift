@@ -198,6 +198,22 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
+    // The request path and the state of Redis connections, without I/O.
+    .target(
+        name: "FlotillaPipeline",
+        dependencies: [
+            "Bytes", "Engines", "FlotillaAuth", "FlotillaClientCore", "FlotillaDataModel", "FlotillaRESP",
+            "FlotillaSharding", "Keyspace", "RaftLog", deque,
+        ],
+        path: "Sources/Pipeline", swiftSettings: settings),
+    .testTarget(
+        name: "PipelineTests",
+        dependencies: [
+            "Bytes", "Engines", "FlotillaAuth", "FlotillaClientCore", "FlotillaDataModel", "FlotillaPipeline",
+            "FlotillaRESP", "FlotillaSharding", "FlotillaSimulator", "Keyspace", "RaftLog",
+        ],
+        swiftSettings: tests),
+
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
         name: "FlotillaDashboardModel", dependencies: ["Bytes", "Keyspace", "FlotillaSharding", "FlotillaTelemetry"],
@@ -212,6 +228,7 @@ var targets: [Target] = [
         name: "FlotillaSimulator",
         dependencies: [
             "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
+            "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP",
         ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
@@ -394,10 +411,14 @@ if !coreOnly {
                 "FlotillaHashing",
             ],
             path: "Sources/Scripting", exclude: ["CLua"], swiftSettings: settings),
+        .testTarget(
+            name: "ScriptingTests",
+            dependencies: ["FlotillaAuth", "FlotillaDataModel", "FlotillaRESP", "FlotillaScripting"],
+            swiftSettings: tests),
         .target(
             name: "FlotillaServer",
             dependencies: [
-                "FlotillaScripting",
+                "FlotillaPipeline", "FlotillaScripting",
                 "FlotillaAuth", protobuf, "FlotillaHashing",
                 "FlotillaDataModel",
                 "FlotillaTLS",
@@ -413,7 +434,7 @@ if !coreOnly {
             name: "ServerTests",
             dependencies: [
                 logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes",
-                "FlotillaServer",
+                "FlotillaPipeline", "FlotillaServer",
                 "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
                 "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),

@@ -18,7 +18,6 @@ extension Rights {
             let (key, traits): ([UInt8], CommandTraits) = (command.key, command.traits)
             if traits.contains(.writes), !canWrite(key) { return denial("write", key) }
             if traits.contains(.reads) || !traits.contains(.writes), !canRead(key) { return denial("read", key) }
-            if let destination = command.destination, !canWrite(destination) { return denial("write", destination) }
         }
         return nil
     }

@@ -5,20 +5,19 @@ package import Keyspace
 
 /// Access to Redis collections for Flotilla's own tools. It needs cluster version 3.
 extension FlotillaClient {
-    package func execute(_ transaction: Transaction) async throws(ClientError) -> KvOutcome {
-        var encoded: KvTransaction = KvTransaction([])
-        encoded.encodedBatch = ByteWriter.bytes(CommandBatch(transaction).encode)
+    package func execute(_ transaction: Transaction) async throws(ClientError) -> CommandOutcome {
+        let encoded = ByteWriter.bytes(CommandBatch(transaction).encode)
         let call: KvCall = KvCall(
             .key(transaction.key), isWrite: !transaction.isRead, end: ClientClock.now + options.deadline)
-        guard case .transacted(let outcome) = try await carryOut(call, { .transact(encoded, $0) }) else {
+        guard case .transacted(let outcome) = try await carryOut(call, { .batch(encoded, $0) }) else {
             throw Self.confused
         }
-        return outcome
+        return CommandOutcome(released: outcome)
     }
 
-    /// Like `transact`, but reading a collection returns its `KeyAnswer.header` instead of failing.
-    package func transactOnAnyType(_ transaction: KvTransaction) async throws(ClientError) -> KvOutcome {
-        do throws(ClientError) { return try await transact(transaction) } catch {
+    /// Like `transact`, but reading a collection returns its `CommandResult.header` instead of failing.
+    package func transactOnAnyType(_ transaction: KvTransaction) async throws(ClientError) -> CommandOutcome {
+        do throws(ClientError) { return CommandOutcome(released: try await transact(transaction)) } catch {
             guard error.code == .invalidArgument, error.message.hasPrefix("WRONGTYPE") else { throw error }
             return try await execute(Transaction(transaction))
         }

@@ -20,7 +20,8 @@ extension FlotillaClient {
         if let flaw = transaction.flaw { throw ClientError(.invalidArgument, flaw) }
         let call = KvCall(
             .key(transaction.steps[0].key), isWrite: !transaction.isRead, end: ClientClock.now + options.deadline)
-        guard case .transacted(let outcome) = try await carryOut(call, { .transact(transaction, $0) }) else {
+        guard case .transacted(let outcome) = try await carryOut(call, { .operation(.transact(transaction, $0)) })
+        else {
             throw Self.confused
         }
         return outcome
@@ -48,7 +49,7 @@ extension FlotillaClient {
         try Self.remaining(in: try await transactOnAnyType(KvTransaction([KeyStep(key, .read)])))
     }
 
-    private static func remaining(in outcome: KvOutcome) throws(ClientError) -> Remaining? {
+    private static func remaining(in outcome: CommandOutcome) throws(ClientError) -> Remaining? {
         if outcome.answers.last == .absent { return nil }
         guard let header = outcome.answers.last?.header else { throw confused }
         return header.expiry.map { .time(.milliseconds(Int64(clamping: $0 - min($0, outcome.time)))) } ?? .endless

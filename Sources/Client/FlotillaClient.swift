@@ -80,7 +80,8 @@ public final class FlotillaClient: Sendable {
                 group.addTask {
                     var call = KvCall(.shard(shard), isWrite: false, end: end)
                     let step: KvCall.Step = self.begin(&call)
-                    _ = try? await self.carryOn(&call, from: step) { _ in .closeSession(shard, token: token) }
+                    _ = try? await self.carryOn(&call, from: step) { _ in .operation(.closeSession(shard, token: token))
+                    }
                 }
             }
         }
@@ -99,7 +100,7 @@ public final class FlotillaClient: Sendable {
     public func get(_ key: [UInt8]) async throws(ClientError) -> [UInt8]? {
         try check(key)
         let call = KvCall(.key(key), isWrite: false, end: ClientClock.now + options.deadline)
-        let answer = try await carryOut(call) { _ in .get(key: key) }
+        let answer = try await carryOut(call) { _ in .operation(.get(key: key)) }
         guard case .value(let value) = answer else { throw Self.confused }
         return value
     }
@@ -203,7 +204,7 @@ public final class FlotillaClient: Sendable {
         _ operation: KvRequest.Operation, of shard: ShardID, changes: Bool = false
     ) async throws(ClientError) -> KvResponse.Result {
         let call = KvCall(.shard(shard), isWrite: false, changes: changes, end: ClientClock.now + options.deadline)
-        return try await carryOut(call) { _ in operation }
+        return try await carryOut(call) { _ in .operation(operation) }
     }
 
     func controllerMap() async throws(ClientError) -> ShardMap {
@@ -263,7 +264,7 @@ public final class FlotillaClient: Sendable {
         let shard = cursor.shard
         let scan = KvScan(shard: shard, start: cursor.next, end: end, limit: page, keysOnly: keysOnly)
         let call = KvCall(.shard(shard), isWrite: false, end: ClientClock.now + options.deadline)
-        guard case .page(let pairs, let more) = try await carryOut(call, { _ in .scan(scan) }) else {
+        guard case .page(let pairs, let more) = try await carryOut(call, { _ in .operation(.scan(scan)) }) else {
             throw Self.confused
         }
         cursor.page = pairs
@@ -295,7 +296,7 @@ public final class FlotillaClient: Sendable {
 
     private func write(_ key: [UInt8], _ operation: KeyOperation) async throws(ClientError) -> KeyReply {
         let call = KvCall(.key(key), isWrite: true, end: ClientClock.now + options.deadline)
-        let answer = try await carryOut(call) { .write(key: key, operation, $0) }
+        let answer = try await carryOut(call) { .operation(.write(key: key, operation, $0)) }
         guard case .written(let reply) = answer else { throw Self.confused }
         return reply
     }
@@ -304,7 +305,7 @@ public final class FlotillaClient: Sendable {
     ///
     /// - Parameter operation: what to send, made anew for each attempt.
     func carryOut(
-        _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Operation
+        _ started: KvCall, _ operation: (SessionStamp?) -> KvRequest.Body
     ) async throws(ClientError) -> KvResponse.Result {
         try checkCanStart()
         var call = started
@@ -317,7 +318,7 @@ public final class FlotillaClient: Sendable {
     ///
     /// - Parameter done: called once, on any thread.
     func carryOut(
-        _ started: KvCall, _ operation: @escaping @Sendable (SessionStamp?) -> KvRequest.Operation,
+        _ started: KvCall, _ operation: @escaping @Sendable (SessionStamp?) -> KvRequest.Body,
         done: @escaping @Sendable (Result<KvResponse.Result, ClientError>) -> Void
     ) {
         @Sendable func persist(_ call: KvCall, from step: KvCall.Step) {
@@ -371,7 +372,7 @@ public final class FlotillaClient: Sendable {
     package func adopt(_ map: ShardMap) { state.withLock { $0.routes.adopt(map) } }
 
     private func carryOn(
-        _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Operation
+        _ call: inout KvCall, from first: KvCall.Step, _ operation: (SessionStamp?) -> KvRequest.Body
     ) async throws(ClientError) -> KvResponse.Result {
         var step = first
         while true {

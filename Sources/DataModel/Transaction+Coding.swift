@@ -34,7 +34,7 @@ extension Transaction {
         let commandCount: Int = try reader.count()
         guard commandCount <= stepsMax - guardCount else { throw CodingError("transaction") }
         var commands: [any KeyCommand] = []
-        for _ in 0..<commandCount { commands.append(try CommandTable.decode(from: &reader)) }
+        for _ in 0..<commandCount { commands.append(try reader.command()) }
         self.init(
             commands, form: .transaction, isAllOrNothing: flags & 1 != 0, guards: guards, isStrict: flags & 4 != 0)
     }
@@ -45,7 +45,7 @@ extension Transaction {
     ) throws(CodingError) -> (key: Range<Int>, value: Range<Int>)? {
         guard try reader.byte() & ~5 == 0, try reader.count() == 0, try reader.count() == 1 else { return nil }
         let key = try reader.blobPlace()
-        guard try reader.byte() == SetString.tag else { return nil }
+        guard try reader.byte() == LogTag.set.rawValue else { return nil }
         let value = try reader.blobPlace()
         guard case .always = try KeyCondition(from: &reader), case .endless = try KeyLifetime(from: &reader),
             key.count <= Limits.keyBytesMax, value.count <= Limits.valueBytesMax

@@ -1,9 +1,9 @@
-public import Keyspace
+internal import Keyspace
 
 /// The results and buffered writes of a transaction.
 public struct Execution {
     /// Its time is 0 if point reads found no key with an expiry.
-    public let outcome: KvOutcome
+    public let outcome: CommandOutcome
     /// The caller stores the changed keys if `outcome.isCarriedOut`.
     public let keys: [AccessedKey]
     /// The changed rows of collections, which are stored with the keys. A `nil` value deletes the row.
@@ -23,11 +23,12 @@ extension Transaction {
         let isBuffered: Bool = isLogged || !traits.isDisjoint(with: [.prefix, .typed])
         var rows: RowView = RowView(source, version: version, isBuffered: isBuffered, isLogged: isLogged)
         if isLogged || traits.contains(.prefix) { _ = try rows.now() }
-        var results: [KeyAnswer] = []
+        var results: [CommandResult] = []
         let succeeded: Bool = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
         let changed: [(key: [UInt8], value: [UInt8]?)] = succeeded && isLogged ? try rows.finishElements() : []
         return Execution(
-            outcome: KvOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys, rows: changed,
+            outcome: CommandOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys,
+            rows: changed,
             nextExpiry: rows.nextExpiry, cost: rows.cost + rows.elementWork)
     }
 
@@ -41,13 +42,13 @@ extension Transaction {
     }
 
     /// Returns false if the transaction aborts.
-    func run(on rows: inout RowView, into results: inout [KeyAnswer], limitsResults: Bool) throws -> Bool {
+    func run(on rows: inout RowView, into results: inout [CommandResult], limitsResults: Bool) throws -> Bool {
         results.reserveCapacity(commands.count)
         var (skipped, resultBytes): (Int, Int) = (0, 0)
         for command in commands {
-            let result: KeyAnswer = skipped > 0 ? .done(false) : try run(command, on: &rows)
-            skipped = skipped > 0 ? skipped - 1 : result.cameAbout ? 0 : command.skipsOnFailure
-            if result.isWrongType, let type = result.header?.type {
+            let result: CommandResult = skipped > 0 ? .done(false) : try run(command, on: &rows)
+            skipped = skipped > 0 ? skipped - 1 : result.succeeded ? 0 : command.skipsOnFailure
+            if case .wrongType(let type, _, _) = result {
                 if isStrict || form != .transaction { throw CommandRefusal(message: type.nativeError) }
                 skipped = command.traits.contains(.guardsNext) ? 1 : command.skipsOnFailure
             }
@@ -55,12 +56,12 @@ extension Transaction {
             if limitsResults { resultBytes += result.payloadBytes }
             guard rows.cost + resultBytes <= Limits.transactionBytesMax, resultBytes <= Limits.transactionAnswersMax
             else { throw CommandRefusal.tooLarge }
-            if isAllOrNothing, !result.cameAbout, !command.traits.contains(.neverAborts) { return false }
+            if isAllOrNothing, !result.succeeded, !command.traits.contains(.neverAborts) { return false }
         }
         return true
     }
 
-    private func run(_ command: any KeyCommand, on rows: inout RowView) throws -> KeyAnswer {
+    private func run(_ command: any KeyCommand, on rows: inout RowView) throws -> CommandResult {
         if traits.contains(.needsString), command.traits.contains(.needsString),
             let record = try rows.record(command.key), record.type != .string
         {

@@ -34,7 +34,7 @@ public final class Transaction: Sendable {
         self.isStrict = isStrict
         self.form = form
         var traits: CommandTraits = guards.isEmpty ? [] : .logged
-        var bytes: Int = guards.reduce(0) { $0 + $1.key.count + $1.condition.operandBytes + 16 }
+        var bytes: Int = guards.reduce(0) { $0 + $1.key.count + $1.condition.payloadBytes + 16 }
         for command in commands {
             traits.formUnion(command.traits)
             bytes += command.key.count + command.argumentBytes + 16
@@ -70,14 +70,9 @@ public final class Transaction: Sendable {
     }
 
     public var isInOneSlot: Bool {
-        if commands.count == 1, guards.isEmpty, commands[0].destination == nil, commands[0].accesses == nil {
-            return true
-        }
+        if commands.count == 1, guards.isEmpty, commands[0].accesses == nil { return true }
         func isInSlot(_ other: [UInt8]) -> Bool { other == key || Slot.of(other) == slot }
-        return commands.allSatisfy {
-            isInSlot($0.key) && $0.destination.map(isInSlot) != false
-                && ($0.accesses ?? []).allSatisfy { isInSlot($0.key) }
-        }
+        return commands.allSatisfy { isInSlot($0.key) && ($0.accesses ?? []).allSatisfy { isInSlot($0.key) } }
             && guards.allSatisfy { isInSlot($0.key) }
     }
 
@@ -99,8 +94,19 @@ public final class Transaction: Sendable {
     public var writtenKeys: [[UInt8]] {
         flattenedCommands.flatMap { command -> [[UInt8]] in
             if let accesses = command.accesses { return accesses.filter { $0.writes }.map { $0.key } }
-            return [command.traits.contains(.writes) ? command.key : nil, command.destination].compactMap { $0 }
+            return command.traits.contains(.writes) ? [command.key] : []
         }
+    }
+
+    /// Refuses a command or option that is newer than the cluster.
+    public func versionError(at active: ClusterVersion) -> KvError? {
+        guard traits.contains(.typed) || !guards.isEmpty else { return nil }
+        let hasAbsence = guards.contains { $0.absentSince > 0 }
+        var newest = hasAbsence ? ("absent_since", ClusterFeature.absenceGuards.version) : ("", active)
+        for command in commands {
+            if let requirement = command.requirement, requirement.version > newest.1 { newest = requirement }
+        }
+        return newest.1 > active ? .needsFinalize(newest.0, version: newest.1, active: active) : nil
     }
 
     /// Describes a violated limit. For the commands that `KvTransaction` can express, it agrees with `KvTransaction.flaw`.
@@ -129,7 +135,7 @@ public final class Transaction: Sendable {
     }
 
     private func validationError(of command: any KeyCommand) -> String? {
-        if let error = Self.keyError(command.key) ?? command.destination.flatMap(Self.keyError) { return error }
+        if let error = Self.keyError(command.key) { return error }
         for access in command.accesses ?? [] {
             if let error = Self.keyError(access.key) { return error }
         }

@@ -12,6 +12,13 @@ public struct KvRequest: Sendable, Equatable {
         case listSessions(KvSessionQuestion)
     }
 
+    /// The request types on the wire. `Operation` is released and cannot gain cases.
+    package enum Body: Sendable, Equatable {
+        case operation(Operation)
+        /// A command batch in its log encoding.
+        case batch([UInt8], SessionStamp?)
+    }
+
     /// Chosen by the client, unique among its unanswered requests; the answer carries it.
     public var id: UInt64
     /// The number of the shard map by which the client chose the group; 0: none.
@@ -19,7 +26,16 @@ public struct KvRequest: Sendable, Equatable {
     /// The cluster that is meant (`ShardMap.mark(ofCluster:)`): whoever listens at the address may be of another one by now.
     /// 0: the client doesn't say.
     public var cluster: UInt64
-    public var operation: Operation
+    package var body: Body
+    public var operation: Operation {
+        get {
+            switch body {
+            case .operation(let operation): operation
+            case .batch(_, let stamp): .transact(KvTransaction([]), stamp)
+            }
+        }
+        set { body = .operation(newValue) }
+    }
     /// The user whose rights apply to a forwarded request. It counts only if the sender has a node certificate.
     package var onBehalfOf: String?
     /// Asks a node that does not serve the key to forward the request instead of returning a redirect.
@@ -28,15 +44,17 @@ public struct KvRequest: Sendable, Equatable {
     public var followerRead: Bool = false
 
     public init(id: UInt64, config: UInt64 = 0, cluster: UInt64 = 0, _ operation: Operation) {
-        self.id = id
-        self.config = config
-        self.cluster = cluster
-        self.operation = operation
+        self.init(id: id, config: config, cluster: cluster, body: .operation(operation))
+    }
+
+    package init(id: UInt64, config: UInt64 = 0, cluster: UInt64 = 0, body: Body) {
+        (self.id, self.config, self.cluster, self.body) = (id, config, cluster, body)
     }
 
     /// Bytes of keys and values in it, and something for what goes with them: what queues are bounded by.
     public var payloadBytes: Int {
-        switch operation {
+        if case .batch(let bytes, _) = body { return bytes.count + Self.frameBytes }
+        return switch operation {
         case .get(let key): key.count + Self.frameBytes
         case .closeSession(_, let token): token.count + Self.frameBytes
         case .listSessions: SessionStamp.tokenBytes + Self.frameBytes

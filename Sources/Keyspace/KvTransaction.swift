@@ -5,8 +5,6 @@ public struct KvTransaction: Sendable, Equatable {
     public var steps: [KeyStep]
     /// If one of them doesn't come about, none does. A delete without a condition always comes about.
     public var isAllOrNothing: Bool
-    /// Between nodes: forwarded commands in their log encoding, which replace the other fields.
-    package var encodedBatch: [UInt8] = []
 
     public init(_ steps: [KeyStep], isAllOrNothing: Bool = false, guards: [KeyGuard] = []) {
         self.steps = steps
@@ -24,7 +22,7 @@ public struct KvTransaction: Sendable, Equatable {
     public var addsData: Bool { steps.contains { $0.action.addsData } }
     /// As `KvRequest.payloadBytes`.
     public var payloadBytes: Int {
-        steps.reduce(encodedBatch.count) { $0 + $1.key.count + $1.action.payloadBytes + 16 }
+        steps.reduce(0) { $0 + $1.key.count + $1.action.payloadBytes + 16 }
             + guards.reduce(0) { $0 + $1.key.count + $1.condition.payloadBytes + 16 }
     }
 }
@@ -75,7 +73,7 @@ extension KvTransaction {
             if case .check(_, let count) = step.action, !(0..<steps.count).contains(count) {
                 return "a check can't skip \(count) of \(steps.count) steps"
             }
-            if let limit = step.action.keysMax {
+            if step.action.keysMax != nil {
                 guard Slot.isFixed(byPrefix: step.key) else {
                     return
                         """
@@ -83,12 +81,7 @@ extension KvTransaction {
                         one slot
                         """
                 }
-                guard step.action.bounds.allSatisfy({ $0.count <= Limits.keyBytesMax + 1 }) else {
-                    return "range bounds have at most \(Limits.keyBytesMax + 1) bytes"
-                }
-                guard (1...Limits.transactionKeysMax).contains(limit) else {
-                    return "a step takes 1 to \(Limits.transactionKeysMax) keys, not \(limit)"
-                }
+                if let error = step.action.rangeError { return error }
             }
         }
         return nil
@@ -185,8 +178,14 @@ public enum KeyAction: Sendable, Equatable {
         }
     }
 
-    fileprivate var bounds: [[UInt8]] {
-        if case .deleteRange(let start, let end, _) = self { [start, end] } else { [] }
+    /// Describes an invalid bound or limit of a step on many keys.
+    package var rangeError: String? {
+        guard let limit = keysMax else { return nil }
+        if case .deleteRange(let start, let end, _) = self, max(start.count, end.count) > Limits.keyBytesMax + 1 {
+            return "range bounds have at most \(Limits.keyBytesMax + 1) bytes"
+        }
+        return (1...Limits.transactionKeysMax).contains(limit)
+            ? nil : "a step takes 1 to \(Limits.transactionKeysMax) keys, not \(limit)"
     }
 
     /// That is given for the key's end.
@@ -199,7 +198,7 @@ public enum KeyAction: Sendable, Equatable {
         }
     }
 
-    fileprivate var payloadBytes: Int {
+    package var payloadBytes: Int {
         switch self {
         case .read, .add, .limit, .deleteAll: 0
         case .deleteRange(let start, let end, _): start.count + end.count
@@ -221,7 +220,7 @@ public enum KeyCondition: Sendable, Equatable {
     /// Nothing has written to it since `KeyAnswer.value` said this.
     case version(UInt64)
 
-    fileprivate var payloadBytes: Int {
+    package var payloadBytes: Int {
         switch self {
         case .always, .absent, .present, .version: 0
         case .equal(let value), .unchanged(let value, _): value.count

@@ -5,10 +5,7 @@ package import FlotillaRESP
 internal import Keyspace
 
 /// Runs scripts in a sandbox, one at a time. Only one thread may use it.
-package final class LuaInterpreter {
-    /// Executes a `redis.call`. An error that it throws ends the script, and `run` rethrows it.
-    package typealias Host = ([[UInt8]]) throws -> RESPValue
-
+package final class LuaInterpreter: ScriptInterpreter {
     private static let limits: flotilla_lua_limits = flotilla_lua_limits(
         instructions: 100_000_000, bytes: 128 << 20, cpu_milliseconds: 2_000)
     /// A state that holds more after a script is replaced, which also bounds its cache of compiled scripts.
@@ -23,13 +20,11 @@ package final class LuaInterpreter {
 
     deinit { close() }
 
-    /// Returns the error reply if the source does not compile.
     package func check(_ source: [UInt8]) -> Reply? {
         let reply: Reply = (try? enter { $0.push(source) }) ?? .error("ERR compiling the script exceeded a limit")
         return reply == .null ? nil : reply
     }
 
-    /// Throws a `CommandRefusal` if the script exceeds a limit.
     package func run(_ call: ScriptCall, host: @escaping Host) throws -> Reply {
         (self.host, version) = (host, 2)
         defer { self.host = nil }

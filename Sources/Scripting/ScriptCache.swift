@@ -1,6 +1,6 @@
 internal import Bytes
+internal import FlotillaDataModel
 internal import FlotillaHashing
-internal import FlotillaRESP
 internal import Synchronization
 
 /// A node's scripts by SHA-1. It is not replicated: clients load a script again after `NOSCRIPT`.

@@ -1,6 +1,8 @@
+internal import Client
 internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
 public import Logging
@@ -12,7 +14,7 @@ public final class ControllerNode: Sendable {
     private let node: Node<ControllerMachine>
     private let listener: GRPCListener
     private let http: HTTPListener?
-    private let forwarder: Forwarder
+    private let forwarder: FlotillaClient
     private let tasks: [Task<Void, Never>]
     private let desk: ControllerDesk
 
@@ -33,10 +35,9 @@ public final class ControllerNode: Sendable {
         let monitor = ControllerMonitor(node: node)
         let desk = ControllerDesk(node: node) { await activator.activateInitialVersion() }
         self.desk = desk
-        let pipeline: RequestPipeline = RequestPipeline(group: nil, options: options, access: node.access) {
-            node.clusterID
-        }
-        forwarder = pipeline.forwarder
+        let host = NodeHost(options, access: node.access) { node.clusterID }
+        let pipeline = RequestPipeline(host, group: nil, forwardsByDefault: options.forwardsRequests)
+        forwarder = host.forwarder
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
         listener = try await GRPCListener(

@@ -1,7 +1,9 @@
 internal import Bytes
+internal import Client
 internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
 public import Logging
@@ -15,7 +17,7 @@ public final class GroupNode: Sendable {
     private let listener: GRPCListener
     private let http: HTTPListener?
     private let redis: RedisListener?
-    private let forwarder: Forwarder
+    private let forwarder: FlotillaClient
     private let tasks: [Task<Void, Never>]
 
     /// Opens the directory, listens, and comes to life in the background.
@@ -40,11 +42,16 @@ public final class GroupNode: Sendable {
         let source = MoveSource(node: node)
         let arrivals = ArrivalLog()
         let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
-        let pipeline: RequestPipeline = RequestPipeline(group: group, options: options, access: node.access) {
-            node.clusterID
+        let host = NodeHost(options, access: node.access) { node.clusterID }
+        let pipeline = RequestPipeline(
+            host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests)
+        forwarder = host.forwarder
+        let (broker, waits) = (PubSubBroker(group), pipeline.waits)
+        @Sendable func adopt(_ map: ShardMap) {
+            pipeline.adopt(map)
+            source.hear(map)
+            host.forwarder.adopt(map)
         }
-        forwarder = pipeline.forwarder
-        let (broker, waits): (PubSubBroker, WaitCoordinator) = (PubSubBroker(group), WaitCoordinator(group))
         let meters = options.respPort.map { _ in RedisMeters() }
         let status = StatusService(node: node) { status, isExact, shards in
             try group.complete(&status, isExact: isExact, exactShards: shards)
@@ -63,12 +70,10 @@ public final class GroupNode: Sendable {
             isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
-            if let meters {
-                redis = try await group.serveRedis(
-                    through: pipeline, broker, waits, connectionsMax: descriptors.redis, memory: memory, meters: meters
-                ) {
+            if let meters, let port = options.respPort {
+                redis = try await RedisService(group, pipeline, broker, memory: memory.clients, meters: meters) {
                     try await status.status()
-                }
+                }.listen(on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
             } else {
                 redis = nil
             }
@@ -80,16 +85,17 @@ public final class GroupNode: Sendable {
             "node \(options.id) of group \(options.gid) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
             Task { await broker.run() },
-            Task { await waits.run() },
+            Task {
+                while (try? await Task.sleep(for: .seconds(1))) != nil {
+                    group.waitLinks.keepOnly(group.mappedNodes.union(waits?.tick() ?? []))
+                }
+            },
             Task { await PolicySync(node: node).run(controllers) },
             Task {
                 do {
                     // Before the replica can serve anything.
                     try await node.updateFence(by: startupMap)
-                    if let fence = node.fence.current {
-                        group.note(fence.map)
-                        pipeline.forwarder.adopt(fence.map)
-                    }
+                    if let fence = node.fence.current { adopt(fence.map) }
                     try await node.start(controllers)
                 } catch is CancellationError {
                     return
@@ -97,10 +103,7 @@ public final class GroupNode: Sendable {
                     return node.failToStart(error)
                 }
                 let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
-                    let isNew: Bool = group.map?.number != $0.number
-                    group.note($0)
-                    if isNew { waits.renewAll() }
-                    pipeline.forwarder.adopt($0)
+                    adopt($0)
                 }
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }

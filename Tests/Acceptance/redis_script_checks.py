@@ -1,4 +1,4 @@
-"""Lua scripts: replies, the sandbox, limits, permissions and progress under contention."""
+"""Lua scripts: replies, permissions and progress under contention. ScriptingTests covers the sandbox and limits."""
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -42,21 +42,11 @@ rawset(_G, 'leaked', 1)
 return coroutine.wrap(function() coroutine.yield(redis.call('ping')) end)()
 return (""".split("\n")
 
-UNREACHABLE = "os io require package debug dofile loadfile load loadstring getfenv setfenv newproxy print string.dump"
-DOUBLING = "local t = {} for i = 1, 60 do t = {t, t} end "
-LIMITS = [
-    ("while true do pcall(function() while true do end end) end", b"limit of"),
-    ("pcall(string.rep, ('x'):rep(2^20), 2^10)", b"bytes of memory"),
-    ("return ('a'):rep(99):find(('a*'):rep(30) .. 'b')", b"CPU time"),
-    ("redis.call('set', 'big', ('x'):rep(2^20):rep(9))", b"8388608 bytes"),
-    ("local v = ('x'):rep(2^20) for i = 1, 20 do redis.call('set', 'big', v) end", b"log entry"),
-    (DOUBLING + "return t", b"reply exceeded"),
-    ("local t = {} t[1] = t return t", b"levels"),
-]
+BACKTRACKING = "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"
 
 
-@check(["rocksdb"], alone="a script must reach its CPU limit before the request times out")
-def redis_scripts_match_redis_and_stay_in_the_sandbox(engine):
+@check(["rocksdb"])
+def redis_scripts_match_redis(engine):
     with (
         Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,
         standalone_redis(cluster.path) as port,
@@ -80,24 +70,11 @@ def redis_scripts_match_redis_and_stay_in_the_sandbox(engine):
         stored = b"".join(path.read_bytes() for path in Path(cluster.group(100)[0].directory).rglob("*.log"))
         require(b"made:up" in stored and b"a marker" not in stored, "the log must hold effects, and no source")
 
-        for name in UNREACHABLE.split():
-            equal(ours.ask("EVAL", f"assert({name})", 0)[:4], b"-ERR")
-        equal(ours.ask("EVAL", "\x1bLuaQ", 0)[:20], b"-ERR Error compiling")
-        for script in (
-            "getmetatable('').__index.len = nil",
-            DOUBLING + "cjson.encode(t)",
-            "unpack({}, -2^31, 2^31 - 1)",
-        ):
-            equal(ours.ask("EVAL", script, 0)[:4], b"-ERR")
         slow = "for i = 1, 3e6 do end return #redis.call('xrange', 's', '-', '+')"
         for words in (("MULTI",), ("XADD", "s", "*", "a", 1), ("EVAL", slow, 0)):
             ours.ask(*words)
         equal(ours.ask("EXEC")[2:], (b":1",))
         subscriber.ask("SUBSCRIBE", "events")
-        for script, limit in LIMITS:
-            reply = ours.ask("EVAL", "redis.call('set', 'partial', 1) redis.call('publish', 'events', 0) " + script, 0)
-            require(limit in reply and b"changed nothing" in reply, f"{script}: {reply!r:.200}")
-            equal(ours.ask("EXISTS", "partial", "big"), b":0")
         equal(ours.ask("EVAL", "redis.call('publish', 'events', 'done') return 7", 0), b":7")
         equal(subscriber.answer(), array("message", "events", "done"))
 
@@ -129,7 +106,7 @@ def redis_scripts_on_one_key_all_make_progress(engine):
         equal(set(replies) ^ {b":%d" % (number + 1) for number in range(len(replies))}, set())
         with Line(leader.resp_port, 60) as line:
             equal(line.ask("XLEN", "log"), b":500")
-            require(b"CPU time" in line.ask("EVAL", LIMITS[2][0], 0), "the script must reach its time limit")
+            require(b"CPU time" in line.ask("EVAL", BACKTRACKING, 0), "the script must reach its time limit")
         equal([node["term"] for node in cluster.status(100)], terms)
         cluster.run("group", "check", "--gid", "100")
 

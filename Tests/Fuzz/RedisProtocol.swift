@@ -44,15 +44,15 @@ private func tell(_ words: [[UInt8]], _ conversation: inout Conversation, _ answ
     switch turn {
     case .say(let value): check(value, version)
     case .silence, .ask, .kill, .logIn: break
-    case .complete(let reading): check(reading(KvOutcome([], time: 0)), version)
+    case .complete(let reading): check(reading(CommandOutcome([], time: 0)), version)
     case .take(let transaction, _, let reading):
         // What a store would refuse is no business of the protocol's.
         guard transaction.validationError == nil else { return true }
         check(reading(outcome(of: transaction)), version)
     case .scatter(let parts, let reading):
-        var answers = [KeyAnswer](repeating: .absent, count: parts.reduce(0) { $0 + $1.places.count })
+        var answers = [CommandResult](repeating: .absent, count: parts.reduce(0) { $0 + $1.places.count })
         for part in parts { for place in part.places { answers[place] = .value([0x31], end: nil) } }
-        check(reading(KvOutcome(answers, time: 5)), version)
+        check(reading(CommandOutcome(answers, time: 5)), version)
     case .watch(let transaction):
         guard transaction.validationError == nil else { return true }
         check(conversation.watches(transaction, outcome(of: transaction)), version)
@@ -62,8 +62,8 @@ private func tell(_ words: [[UInt8]], _ conversation: inout Conversation, _ answ
 }
 
 /// Something that such a transaction may be answered.
-private func outcome(of transaction: Transaction) -> KvOutcome {
-    let answers = (KvTransaction(transaction)?.steps ?? []).map { step -> KeyAnswer in
+private func outcome(of transaction: Transaction) -> CommandOutcome {
+    let answers = (KvTransaction(transaction)?.steps ?? []).map { step -> CommandResult in
         switch step.action {
         case .read, .addDecimal: step.key.count % 3 == 0 ? .absent : .value(step.key, end: 9, version: 1)
         case .set, .delete, .limit, .rename, .copy, .check: .done(step.key.count % 2 == 0)
@@ -73,5 +73,5 @@ private func outcome(of transaction: Transaction) -> KvOutcome {
         case .deleteAll, .deleteRange: .number(0)
         }
     }
-    return KvOutcome(answers, time: 5)
+    return CommandOutcome(answers, time: 5)
 }

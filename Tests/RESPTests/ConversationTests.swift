@@ -60,7 +60,7 @@ import Testing
         for line in ["SET {x}a 1", "INCR {x}a", "PING", "INCRBY {x}a x", "MGET {x}a {x}b"] { _ = say(&said, line) }
         let (transaction, reading) = try #require(take(&said, "EXEC"))
         #expect(transaction.steps.count == 4 && !transaction.isAllOrNothing)
-        let outcome = KvOutcome([.done(true), .number(2), .value(bytes("2"), end: nil), .absent], time: 0)
+        let outcome = CommandOutcome([.done(true), .number(2), .value(bytes("2"), end: nil), .absent], time: 0)
         let error = RESPValue.error("ERR value is not an integer or out of range")
         #expect(
             reading(outcome) == .array([.ok, .integer(2), .text("PONG"), error, .array([.string("2"), .null])]))
@@ -73,12 +73,12 @@ import Testing
             Issue.record("WATCH looks at nothing")
             return
         }
-        _ = said.watches(watched, KvOutcome([.value(bytes("v"), end: 9)], time: 0))
+        _ = said.watches(watched, CommandOutcome([.value(bytes("v"), end: 9)], time: 0))
         _ = say(&said, "MULTI")
         _ = say(&said, "SET k w")
         let (transaction, reading) = try #require(take(&said, "EXEC"))
         #expect(transaction.guards == [KeyGuard(bytes("k"), .unchanged(bytes("v"), end: 9))])
-        #expect(reading(KvOutcome([], time: 0)) == .nullArray)
+        #expect(reading(CommandOutcome([], time: 0)) == .nullArray)
         _ = say(&said, "MULTI")
         _ = say(&said, "SET k w")
         #expect(try #require(take(&said, "EXEC")).0.guards.isEmpty)
@@ -88,7 +88,7 @@ import Testing
     @Test func whatHasAVersionIsWatchedByIt() throws {
         var said = conversation()
         guard case .watch(let watched) = said.hear([bytes("WATCH"), bytes("k")]).turn else { return }
-        _ = said.watches(watched, KvOutcome([.value(bytes("v"), end: 9, version: 81)], time: 0))
+        _ = said.watches(watched, CommandOutcome([.value(bytes("v"), end: 9, version: 81)], time: 0))
         _ = say(&said, "MULTI")
         #expect(try #require(take(&said, "EXEC")).0.guards == [KeyGuard(bytes("k"), .version(81))])
     }
@@ -132,8 +132,8 @@ import Testing
             return
         }
         #expect(parts.map(\.places).sorted { $0[0] < $1[0] } == [[0, 2], [1]])
-        let answers = ["1", "2", "3"].map { KeyAnswer.value(bytes($0), end: nil) }
-        #expect(reading(KvOutcome(answers, time: 0)) == .array([.string("1"), .string("2"), .string("3")]))
+        let answers = ["1", "2", "3"].map { CommandResult.value(bytes($0), end: nil) }
+        #expect(reading(CommandOutcome(answers, time: 0)) == .array([.string("1"), .string("2"), .string("3")]))
         #expect(say(&said, "MSET a 1 b 2") == .error("CROSSSLOT Keys in request don't hash to the same slot"))
         #expect(say(&said, "MULTI") == .ok)
         #expect(say(&said, "MGET a b") == .error("CROSSSLOT Keys in request don't hash to the same slot"))
@@ -152,7 +152,7 @@ import Testing
             #expect(scatter.heard(.failure(KvError(code, "no")), of: part) == .wait)
         }
         let unknown = KvError(.outcomeUnknown, "no; others of these keys may have been written")
-        #expect(scatter.heard(.success(KvOutcome([.done(true)], time: 0)), of: 3) == .done(.failure(unknown)))
+        #expect(scatter.heard(.success(CommandOutcome([.done(true)], time: 0)), of: 3) == .done(.failure(unknown)))
     }
 
     // MARK: - Bounds
@@ -215,7 +215,7 @@ import Testing
         var said = conversation()
         for line in ["TTL k", "PTTL k", "EXPIRETIME k", "PEXPIRETIME k"] {
             let reading = try #require(take(&said, line)).1
-            guard case .integer(let number) = reading(KvOutcome([.value([], end: .max)], time: 0)) else {
+            guard case .integer(let number) = reading(CommandOutcome([.value([], end: .max)], time: 0)) else {
                 Issue.record("\(line) answers something else")
                 return
             }

@@ -1,3 +1,4 @@
+import FlotillaDataModel
 import FlotillaRESP
 import Testing
 

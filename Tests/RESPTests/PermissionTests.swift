@@ -16,8 +16,24 @@ import Testing
             Authorizer(policy, isConfirmed: true, listener: .init(requiresTLS: true, allowsAnonymous: false)))
     }
 
-    @Test func everyCommandDeclaresAPermission() {
-        #expect(Command.permissions.count > 100 && Command.permissions.filter { $0.value == nil }.keys.sorted() == [])
+    @Test func serverCommandsNeedTheirPermissions() throws {
+        let users = ["admin": ["admin"], "monitor": ["monitor"], "plain": []]
+        try enforce(users.map { .addUser($0, nil, roles: Set($1), SessionMask(high: 1, low: 1)) } + [.setEnabled(true)])
+        func check(_ user: String, isDenied: Bool, _ commands: String) {
+            conversation.login.connect(as: .client(user))
+            for line in commands.split(separator: ",") {
+                #expect(reply(String(line)).contains("NOPERM") == isDenied, "\(line)")
+            }
+        }
+        let monitor =
+            "DBSIZE,CLIENT LIST,SLOWLOG LEN,PUBSUB CHANNELS,PUBSUB SHARDCHANNELS,PUBSUB NUMSUB,PUBSUB SHARDNUMSUB,PUBSUB NUMPAT"
+        let admin =
+            "SLOWLOG GET,SLOWLOG RESET,FLUSHALL,FLUSHDB,CLIENT KILL x,CONFIG SET a b,ACL USERS,ACL LIST,SCRIPT FLUSH,SCRIPT KILL"
+        check("plain", isDenied: false, "PING,INFO,CONFIG GET a,CLIENT INFO,CLUSTER SLOTS,COMMAND COUNT,SLOWLOG HELP")
+        check("plain", isDenied: true, monitor)
+        check("monitor", isDenied: false, monitor)
+        check("monitor", isDenied: true, admin)
+        check("admin", isDenied: false, admin)
     }
 
     @Test func execChecksQueuedCommandsAgain() throws {

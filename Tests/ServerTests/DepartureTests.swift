@@ -1,4 +1,5 @@
 import FlotillaAdmission
+import FlotillaPipeline
 import FlotillaServer
 import FoundationEssentials
 import GRPCCore

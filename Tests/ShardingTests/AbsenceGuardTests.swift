@@ -1,3 +1,4 @@
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import Testing

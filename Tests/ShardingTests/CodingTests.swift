@@ -1,5 +1,6 @@
 import Bytes
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -111,7 +112,7 @@ import Testing
 
     @Test func aSessionRowIsReadBack() throws {
         var row = SessionRow(end: 99)
-        let outcome = KvOutcome(
+        let outcome = CommandOutcome(
             [
                 .absent, .value(bytes("v"), end: 7), .value([], end: nil), .value([], end: 1, version: .max),
                 .pairs([KvPair(key: [1], value: [2, 3])]), .pairs([]), .done(true), .done(false), .length(1 << 30),

@@ -45,17 +45,21 @@ extension MachineBench where Machine == GroupMachine {
         try bench.reply("rpush {t}list \(numbers(count))")
         try bench.restart()
         switch way {
-        case 0: try bench.execute(DeleteKey(key))
+        case 0: try bench.execute(KeyStep(key, .delete()))
         case 1: _ = try bench.write("{t}list", .put(value: [1]))
-        case 2: try bench.execute(ExpireKey(key, .lasts(5)))
+        case 2: try bench.execute(KeyStep(key, .limit(.lasts(5))))
         case 3: try bench.run(.clear(0, after: []))
-        case 4: try bench.execute(SetString(bytes("{t}"), value: []), RenameKey(bytes("{t}"), to: key, replaces: true))
+        case 4:
+            try bench.execute(
+                KeyStep(bytes("{t}"), .set(value: [])), KeyStep(bytes("{t}"), .rename(to: key, replaces: true)))
         case 5: try bench.reply("ltrim {t}list 1 0")
         default:
-            try bench.execute(RenameKey(key, to: bytes("{t}"), replaces: true), DeletePrefix(bytes("{t}"), limit: 9))
+            try bench.execute(
+                KeyStep(key, .rename(to: bytes("{t}"), replaces: true)), KeyStep(bytes("{t}"), .deleteAll(limit: 9)))
         }
         #expect(try bench.rowCount(KeyRows.element) == count)
-        try bench.execute(typed("sadd {t}kept a b"), RenameKey(bytes("{t}kept"), to: bytes("{t}moved"), replaces: true))
+        try bench.execute(
+            typed("sadd {t}kept a b"), KeyStep(bytes("{t}kept"), .rename(to: bytes("{t}moved"), replaces: true)))
         bench.now += 10
         for _ in 0..<3 where try bench.reader.isDue(0, clock: bench.now) { try bench.run(.passTime) }
         #expect(try [KeyRows.element, KeyRows.garbage].map(bench.rowCount) == [2, 0])

@@ -17,7 +17,7 @@ import Testing
         CommandBatch(Transaction([commands[0]]), rest: commands.dropFirst().map { Transaction([$0]) })
     }
 
-    private func withoutVersions(_ results: some Sequence<KeyAnswer>) -> [KeyAnswer] {
+    private func withoutVersions(_ results: some Sequence<CommandResult>) -> [CommandResult] {
         results.map { if case .value(let value, let expiry, _) = $0 { .value(value, end: expiry) } else { $0 } }
     }
 
@@ -25,10 +25,10 @@ import Testing
         let key = bytes("k\(random.next() % 12)")
         let large = [UInt8](repeating: 1, count: Int(random.next() % 1_500))
         let choices: [[any KeyCommand]] = [
-            [GetString(key)], [GetString(key), GetString(key)], [SetString(key, value: large)],
-            [SetString(key, value: bytes("1"), .lasts(500))],
-            [Increment(key, by: 2)], [AppendString(key, bytes("0"))],
-            [DeleteKey(key), SetString(key, value: [], if: .absent)],
+            [GetString(key)], [GetString(key), GetString(key)], [KeyStep(key, .set(value: large))],
+            [KeyStep(key, .set(value: bytes("1"), .lasts(500)))],
+            [KeyStep(key, .add(2))], [KeyStep(key, .append(bytes("0")))],
+            [KeyStep(key, .delete()), KeyStep(key, .set(value: [], if: .absent))],
         ]
         return Transaction(choices[Int(random.next() % 7)], isAllOrNothing: random.next() % 10 == 0)
     }
@@ -38,7 +38,7 @@ import Testing
         var random = SplitMix64(seed: seed)
         let (reference, bench) = (try group(), try group())
         var queue = CommandQueue(isProxy: true)
-        var expected: [[KeyAnswer]] = []
+        var expected: [[CommandResult]] = []
         for number in 0..<200 {
             let transaction = randomTransaction(&random)
             queue.append(transaction, session: nil, number: number)
@@ -50,7 +50,7 @@ import Testing
             number: 1, clusterID: [1], groups: [7: .init(addresses: []), 8: .init(addresses: [])],
             shards: Array(repeating: .init(gid: 7, epoch: 1), count: 4))
         let session = TestSession(1, end: bench.now + 60_000)
-        var found: [[KeyAnswer]] = []
+        var found: [[CommandResult]] = []
         var rounds: UInt64 = 0
         while queue.canStartRound, rounds < 1_000 {
             rounds += 1
@@ -62,7 +62,7 @@ import Testing
                 return random.next() % 5 != 0
             }
             for (index, request) in requests.enumerated() {
-                func attempt() throws -> KvOutcome? {
+                func attempt() throws -> CommandOutcome? {
                     if request.batch.isRead {
                         let read = try bench.reader.read(request.batch, shardCount: 4, mayWait: false) { nil }
                         return if case .done(let outcome) = read { outcome } else { nil }
@@ -91,15 +91,15 @@ import Testing
 
     @Test func batchStopsBeforeAnInvalidTransaction() throws {
         let bench = try group()
-        let reply = try bench.run(.execute(batch(["a", "", "b"].map { Increment(bytes($0), by: 1) }), nil))
-        #expect(reply == .transacted(KvOutcome([.number(1)], time: bench.now)))
+        let reply = try bench.run(.execute(batch(["a", "", "b"].map { KeyStep(bytes($0), .add(1)) }), nil))
+        #expect(reply == .transacted(CommandOutcome([.number(1)], time: bench.now)))
         #expect(try bench.get("b") == nil)
     }
 
     @Test func largeResultsEndABatch() throws {
         let bench = try group()
         let gets: [any KeyCommand] = Array(repeating: GetString([1]), count: 100)
-        let set = SetString([1], value: [UInt8](repeating: 0, count: 600_000))
+        let set = KeyStep([1], .set(value: [UInt8](repeating: 0, count: 600_000)))
         guard case .transacted(let written) = try bench.run(.execute(batch([set] + gets), nil)),
             case .done(let read) = try bench.reader.read(batch(gets), shardCount: 4, mayWait: false, clock: { nil })
         else { throw KvError(.internal, "refused") }
@@ -109,7 +109,8 @@ import Testing
     @Test func noCommandStartsAfterAnUnknownOutcome() {
         var queue = CommandQueue(isProxy: true)
         for number in 0..<3 {
-            queue.append(Transaction([number < 2 ? DeleteKey([1]) : GetString([1])]), session: nil, number: number)
+            queue.append(
+                Transaction([number < 2 ? KeyStep([1], .delete()) : GetString([1])]), session: nil, number: number)
         }
         queue.startRound(in: .init(map: nil, ledGroup: nil, logsBatches: true)) { _, _ in true }
         var codes: [KvError.Code] = []
@@ -120,12 +121,15 @@ import Testing
     }
 
     @Test func decodingEnforcesTheBatchRules() throws {
-        let delete = Transaction([DeleteKey([1])])
+        let delete = Transaction([KeyStep([1], .delete())])
         for invalid in [
             CommandBatch(delete, rest: Array(repeating: delete, count: CommandBatch.countMax)),
-            CommandBatch(delete, rest: [Transaction([DeleteKey([1])], isAllOrNothing: true)]),
-            batch([GetString([1]), DeleteKey([1])]),
-            batch([DeleteKey([1]), AppendString([1], [UInt8](repeating: 0, count: CommandBatch.payloadBytesMax))]),
+            CommandBatch(delete, rest: [Transaction([KeyStep([1], .delete())], isAllOrNothing: true)]),
+            batch([GetString([1]), KeyStep([1], .delete())]),
+            batch([
+                KeyStep([1], .delete()),
+                KeyStep([1], .append([UInt8](repeating: 0, count: CommandBatch.payloadBytesMax))),
+            ]),
         ] {
             var reader = ByteReader(ByteWriter.bytes(invalid.encode), place: "test")
             #expect(throws: CodingError.self) { try CommandBatch(from: &reader) }

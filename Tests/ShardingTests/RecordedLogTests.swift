@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Foundation
 import Keyspace
@@ -6,8 +7,11 @@ import Testing
 
 /// A log entry keeps its meaning in every later release. A changed apply rule needs a new cluster version.
 @Suite struct RecordedLogTests {
-    /// A version needs its own logs once it has a feature.
-    static let newest: UInt32 = ClusterFeature.allCases.map(\.version.rawValue).reduce(1, max)
+    /// A version needs its own logs once it has a feature or a command.
+    static let newest: UInt32 =
+        (ClusterFeature.allCases.map(\.version) + CommandSpec.groups.flatMap(\.commands).map(\.version)).reduce(
+            .v1, max
+        ).rawValue
 
     private static func lines(_ role: String, _ version: UInt32) throws -> [String] {
         let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()

@@ -11,7 +11,7 @@ import Testing
 
     private func take(
         _ bench: Bench, _ steps: [(String, KeyAction)], isAllOrNothing: Bool = false, guards: [KeyGuard] = []
-    ) throws -> [KeyAnswer] {
+    ) throws -> [CommandResult] {
         let transaction = KvTransaction(
             steps.map { KeyStep(bytes($0.0), $0.1) }, isAllOrNothing: isAllOrNothing, guards: guards)
         guard case .transacted(let outcome) = try bench.run(.transact(transaction, nil)) else {
@@ -115,7 +115,7 @@ import Testing
     @Test func aRangeEndsBelowItsEndAndWithItsTag() throws {
         let bench = try Bench.group()
         for key in ["{a}1", "{a}2", "{a}3", "{a}4", "{b}1"] { _ = try bench.write(key, .put(value: [])) }
-        func delete(_ start: String, _ end: String) throws -> [KeyAnswer] {
+        func delete(_ start: String, _ end: String) throws -> [CommandResult] {
             try take(bench, [("{a}", .deleteRange(from: bytes(start), to: bytes(end), limit: 9))])
         }
         #expect(try delete("{a}4", "{a}2") == [.number(0)])
@@ -214,7 +214,7 @@ import Testing
     @Test(arguments: UInt64(1)...10) func aPlainSetWritesWhatOneAmongOthersDoes(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let benches = try (0..<2).map { _ in try Bench.group(shards: 1) }
-        func outcome(_ bench: Bench, _ steps: [KeyStep]) throws -> KvOutcome? {
+        func outcome(_ bench: Bench, _ steps: [KeyStep]) throws -> CommandOutcome? {
             guard case .transacted(let outcome) = try bench.run(.transact(KvTransaction(steps), nil)) else {
                 return nil
             }
@@ -303,7 +303,7 @@ import Testing
         }
         #expect(!outcome.isCarriedOut && outcome.answers.count == 2)
         let retry = GroupCommand.transact(KvTransaction([KeyStep(bytes("k"), .delete())]), session.stamp(3, lowest: 1))
-        #expect(try bench.run([retry]) == [.transacted(KvOutcome([], time: 0, isCarriedOut: false))])
+        #expect(try bench.run([retry]) == [.transacted(CommandOutcome([], time: 0, isCarriedOut: false))])
         #expect(try bench.get("k")?.utf8.count == 2_000)
         // What is kept of answers is bounded by bytes, and nobody is kept out by that.
         _ = try bench.write("s", .put(value: [UInt8](repeating: 7, count: 500)))
@@ -525,9 +525,9 @@ import Testing
     }
 }
 
-extension KeyAnswer {
+extension CommandResult {
     /// What matters where it isn't about versions.
-    fileprivate var unversioned: KeyAnswer {
+    fileprivate var unversioned: CommandResult {
         if case .value(let value, let end, _) = self { .value(value, end: end) } else { self }
     }
 }

@@ -407,8 +407,8 @@ package struct KvCall: Sendable {
 
 extension KvCall {
     /// The request of one attempt. The stream assigns its ID.
-    package func request(_ ask: Ask, _ operation: KvRequest.Operation) -> KvRequest {
-        var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, operation)
+    package func request(_ ask: Ask, _ body: KvRequest.Body) -> KvRequest {
+        var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, body: body)
         request.onBehalfOf = onBehalfOf
         request.followerRead = ask.isFollowerRead
         return request

@@ -40,7 +40,7 @@ struct KeyReader: Sendable {
     }
 
     private func preview(_ key: [UInt8]) async throws -> Preview? {
-        let outcome: KvOutcome = try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)]))
+        let outcome: CommandOutcome = try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)]))
         guard let header = outcome.answers.first?.header else { return nil }
         var preview: Preview = Preview(
             version: header.version, remainingMs: header.expiry.map { $0 - min($0, outcome.time) })

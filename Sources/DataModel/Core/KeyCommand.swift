@@ -1,17 +1,17 @@
 public import Bytes
 public import Keyspace
 
-/// One operation on keys. To add a command, define it in its data type's file and list it in `CommandTable`.
+/// A command in its logged form: a released `KeyStep`, a `TypedCommand` for a row of the command table, or a script.
 ///
 /// Execution must be deterministic. A released command never changes its encoding or its effect.
 public protocol KeyCommand: Sendable {
     /// The key, or the common prefix of all keys if `traits` has `prefix`.
     var key: [UInt8] { get }
-    /// A second key that the command writes.
-    var destination: [UInt8]? { get }
-    /// All keys of a command that has several. If it is not `nil`, it replaces `key` and `destination` in checks.
+    /// All keys of a command that has several. If it is not `nil`, it replaces `key` in checks.
     var accesses: [KeyAccess]? { get }
     var traits: CommandTraits { get }
+    /// The cluster version that can decode and apply the command. `nil` if every supported version can.
+    var requirement: VersionRequirement? { get }
     /// The size of the variable-length arguments other than `key`.
     var argumentBytes: Int { get }
     /// The TTL or expiry time that the command sets. The caller may adjust it for clock uncertainty.
@@ -26,11 +26,11 @@ public protocol KeyCommand: Sendable {
     /// Writes the tag and the arguments. The transaction has written `key`.
     func encode(to writer: inout ByteWriter)
     /// Throws the errors of the view's `RowSource`, or a `CommandRefusal`.
-    func execute(on rows: inout RowView) throws -> KeyAnswer
+    func execute(on rows: inout RowView) throws -> CommandResult
 }
 
 extension KeyCommand {
-    public var destination: [UInt8]? { nil }
+    public var requirement: VersionRequirement? { nil }
     public var accesses: [KeyAccess]? { nil }
     public var argumentBytes: Int { 0 }
     public var expiry: KeyLifetime? {
@@ -43,16 +43,17 @@ extension KeyCommand {
 }
 
 /// A key of a command, and the permissions that it needs.
-public struct KeyAccess: Sendable {
+public struct KeyAccess: Sendable, Hashable {
     public let key: [UInt8]
     public let reads: Bool
     public let writes: Bool
 }
 
-/// A command that `CommandTable` decodes.
-protocol DecodableCommand: KeyCommand {
-    static var tags: [UInt8] { get }
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError)
+/// A command or option, and the cluster version that introduced it.
+public typealias VersionRequirement = (name: String, version: ClusterVersion)
+
+extension ClusterFeature {
+    var requirement: VersionRequirement { (name, version) }
 }
 
 /// The properties of a command that authorization, admission and routing depend on.
@@ -79,7 +80,7 @@ public struct CommandTraits: OptionSet, Sendable {
     @inlinable public static var returnsRecord: Self { Self(rawValue: 1 << 7) }
     /// It fails if `key` holds a collection.
     @inlinable public static var needsString: Self { Self(rawValue: 1 << 8) }
-    /// It returns a `Reply`, and needs cluster version 3.
+    /// It returns a `Reply`, and has a `requirement`.
     @inlinable public static var typed: Self { Self(rawValue: 1 << 9) }
     /// Its result may hold the only copy of the elements that it removed.
     @inlinable public static var consumes: Self { Self(rawValue: 1 << 10) }

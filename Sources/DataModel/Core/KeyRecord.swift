@@ -1,5 +1,5 @@
 internal import Bytes
-public import Keyspace
+internal import Keyspace
 
 /// What a user's key has, and what becomes of it.
 public struct KeyRecord: Sendable, Equatable {
@@ -24,8 +24,8 @@ public struct KeyRecord: Sendable, Equatable {
         type = KeyRows.type(ofFlags: row.first)
     }
 
-    public var answer: KeyAnswer {
-        type == .string ? .value(value, end: end, version: version) : KeyAnswer(wrongType: self)
+    public var answer: CommandResult {
+        type == .string ? .value(value, end: end, version: version) : .wrongType(type, end: end, version: version)
     }
 
     /// The common prefix of a collection's element rows, or `nil` for a string.

@@ -1,6 +1,6 @@
 extension Int64 {
     /// Parses an integer as Redis does: without a plus sign, leading zeros or spaces.
-    init?(decimal text: [UInt8]) {
+    public init?(decimal text: [UInt8]) {
         let digits: ArraySlice<UInt8> = text.first == UInt8(ascii: "-") ? text.dropFirst() : text[...]
         guard let first = digits.first, digits.count <= 19, digits.allSatisfy({ (0x30...0x39).contains($0) }),
             first != 0x30 || text.count == 1

@@ -1,5 +1,4 @@
 internal import Bytes
-public import Keyspace
 
 /// The structured result of a collection command or a script, independent of the Redis protocol version.
 public enum Reply: Sendable, Equatable {
@@ -100,64 +99,15 @@ public enum Reply: Sendable, Equatable {
 }
 
 /// Ends one command with an error reply. A command must throw it before its first write.
-struct ReplyError: Error {
-    let text: String
+public struct ReplyError: Error {
+    public let text: String
 
-    init(_ text: String) { self.text = text }
+    public init(_ text: String) { self.text = text }
 
-    static let syntax: ReplyError = ReplyError("ERR syntax error")
-    static let notAnInteger: ReplyError = ReplyError("ERR value is not an integer or out of range")
+    public static let syntax: ReplyError = ReplyError("ERR syntax error")
+    public static let notAnInteger: ReplyError = ReplyError("ERR value is not an integer or out of range")
     static let notAFloat: ReplyError = ReplyError("ERR value is not a valid float")
     static let notPositive: ReplyError = ReplyError("ERR value is out of range, must be positive")
     static let noSuchKey: ReplyError = ReplyError("ERR no such key")
     static let wrongType: ReplyError = ReplyError("WRONGTYPE Operation against a key holding the wrong kind of value")
-}
-
-/// `KeyAnswer` is released and cannot gain cases. Other results therefore travel as one pair with an empty key.
-extension KeyAnswer {
-    private static let wrongTypeTag: UInt8 = 0xff
-
-    init(encodedReply: [UInt8]) { self = .pairs([KvPair(key: [], value: encodedReply)]) }
-
-    public init(_ reply: Reply) {
-        if case .integer(let number) = reply {
-            self = .number(Int64(number))
-        } else {
-            self.init(encodedReply: ByteWriter.bytes(reply.encode))
-        }
-    }
-
-    init(wrongType record: KeyRecord) {
-        var bytes: [UInt8] = [Self.wrongTypeTag]
-        KeyRows.appendHead(end: record.end, version: record.version, type: record.type, to: &bytes)
-        self.init(encodedReply: bytes)
-    }
-
-    private var encodedReply: [UInt8]? {
-        guard case .pairs(let pairs) = self, let pair = pairs.first, pair.key.isEmpty else { return nil }
-        return pair.value
-    }
-
-    /// A string command found a collection.
-    public var isWrongType: Bool { encodedReply?.first == Self.wrongTypeTag }
-
-    /// The result of a command with the trait `typed`.
-    public var reply: Reply {
-        if case .number(let number) = self { return .integer(Int(number)) }
-        var reader: ByteReader = ByteReader(encodedReply ?? [], place: "reply")
-        return (try? Reply(from: &reader)) ?? .error("ERR the command returned a malformed result")
-    }
-
-    /// The messages that a script has published; see `Reply.Shape.withMessages`.
-    public var messages: ArraySlice<Reply> {
-        encodedReply?.first == 16 + Reply.Shape.withMessages.rawValue ? reply.items.dropFirst() : []
-    }
-
-    /// Describes the key that a `GetString` found, whatever its type.
-    public var header: (type: ValueType, expiry: UInt64?, version: UInt64)? {
-        if case .value(_, let expiry, let version) = self { return (.string, expiry, version) }
-        guard isWrongType, let bytes = encodedReply else { return nil }
-        let record: KeyRecord = KeyRecord(row: Array(bytes.dropFirst()))
-        return (record.type, record.end, record.version)
-    }
 }

@@ -1,14 +1,14 @@
 public import Bytes
-public import Keyspace
+internal import Keyspace
 
 /// What a transaction has answered, as its session's row keeps it.
-extension KvOutcome {
+extension CommandOutcome {
     public func encode(to writer: inout ByteWriter) {
         writer.byte(isCarriedOut ? 1 : 0)
         writer.varint(time)
         writer.varint(answers.count)
         for answer in answers {
-            switch answer {
+            switch KeyAnswer(answer) {
             case .absent: writer.byte(0)
             case .value(let value, let end, let version):
                 writer.byte(version == 0 ? 1 : 6)
@@ -37,7 +37,7 @@ extension KvOutcome {
     public init(from reader: inout ByteReader) throws(CodingError) {
         let isCarriedOut = try reader.flag()
         let time = try reader.varint()
-        var answers: [KeyAnswer] = []
+        var answers: [CommandResult] = []
         for _ in 0..<(try reader.count()) {
             let code = try reader.byte()
             switch code {
@@ -51,7 +51,7 @@ extension KvOutcome {
                 for _ in 0..<(try reader.count()) {
                     pairs.append(KvPair(key: try reader.blob(), value: try reader.blob()))
                 }
-                answers.append(.pairs(pairs))
+                answers.append(CommandResult(released: .pairs(pairs)))
             case 2: answers.append(.done(false))
             case 3: answers.append(.done(true))
             case 4: answers.append(.length(Int(clamping: try reader.varint())))
@@ -88,12 +88,12 @@ extension ByteReader {
     }
 }
 
-extension KvOutcome {
+extension CommandOutcome {
     /// An upper bound on the encoded size without the results, including a tag.
     public static let encodedHeaderBytesMax: Int = 16
 }
 
-extension KeyAnswer {
+extension CommandResult {
     /// An upper bound on the encoded size.
     public var encodedBytesMax: Int {
         switch self {
@@ -101,7 +101,7 @@ extension KeyAnswer {
         case .length, .number: 9
         case .value(let value, let expiry, let version) where value.count < 128:
             value.count + 4 + (64 - version.leadingZeroBitCount) / 7 + (expiry == nil ? 0 : 10)
-        case .value, .pairs: payloadBytes + 2
+        case .value, .pairs, .encodedReply, .wrongType: payloadBytes + 2
         }
     }
 }

@@ -119,11 +119,11 @@ public struct RowView {
     }
 
     /// Changes a record in place. `body` must leave it unchanged if it returns a failure.
-    mutating func update(_ key: [UInt8], _ body: (inout KeyRecord?) -> KeyAnswer) throws -> KeyAnswer {
+    mutating func update(_ key: [UInt8], _ body: (inout KeyRecord?) -> CommandResult) throws -> CommandResult {
         let index: Int = try position(of: key)
         let oldBytes: Int = keys[index].record?.value.count ?? 0
-        let result: KeyAnswer = body(&keys[index].record)
-        if result.cameAbout { markChanged(index) }
+        let result: CommandResult = body(&keys[index].record)
+        if result.succeeded { markChanged(index) }
         cost += max(0, (keys[index].record?.value.count ?? 0) - oldBytes)
         return result
     }

@@ -18,27 +18,28 @@ struct SingleKeyWrite: KeyCommand {
     var argumentBytes: Int { operation.longestValue.count }
     var validationError: String? { Self.sizeError(argumentBytes) }
 
-    func execute(on rows: inout RowView) throws -> KeyAnswer {
+    func execute(on rows: inout RowView) throws -> CommandResult {
         switch operation {
         case .put(let value): return try set(value, if: .always, on: &rows)
         case .append(let suffix):
             try Self.checkSize((try rows.record(key)?.value.count ?? 0) + suffix.count)
-            return try AppendString(key, suffix).execute(on: &rows)
+            return try KeyStep(key, .append(suffix)).execute(on: &rows)
         case .delete:
             try rows.purge(key)
-            return try DeleteKey(key).execute(on: &rows)
+            return try KeyStep(key, .delete()).execute(on: &rows)
         case .compareAndSet(let expected, let value?):
             return try set(value, if: expected.map { .equal($0) } ?? .absent, on: &rows)
-        case .compareAndSet(let expected?, nil): return try DeleteKey(key, if: .equal(expected)).execute(on: &rows)
+        case .compareAndSet(let expected?, nil):
+            return try KeyStep(key, .delete(if: .equal(expected))).execute(on: &rows)
         case .compareAndSet(nil, nil):
             try rows.purge(key)
-            return try CheckKey(key, .absent, orSkip: 0).execute(on: &rows)
+            return try KeyStep(key, .check(.absent, orSkip: 0)).execute(on: &rows)
         }
     }
 
-    private func set(_ value: [UInt8], if condition: KeyCondition, on rows: inout RowView) throws -> KeyAnswer {
+    private func set(_ value: [UInt8], if condition: KeyCondition, on rows: inout RowView) throws -> CommandResult {
         try Self.checkSize(value.count)
-        return try SetString(key, value: value, if: condition).execute(on: &rows)
+        return try KeyStep(key, .set(value: value, if: condition)).execute(on: &rows)
     }
 
     private static func checkSize(_ bytes: Int) throws {
@@ -94,7 +95,7 @@ extension Transaction {
     }
 
     /// The result of a single-key write, or `nil` for other forms.
-    public func singleKeyReply(_ outcome: KvOutcome) -> KeyReply? {
+    public func singleKeyReply(_ outcome: CommandOutcome) -> KeyReply? {
         switch (form, outcome.answers.first) {
         case (.put, _): .put
         case (.append, .length(let length)?): .appended(length: length)

@@ -1,5 +1,5 @@
 internal import Bytes
-public import Keyspace
+internal import Keyspace
 
 /// Part of a collection in a form that is independent of the row format, for export, restore and inspection.
 ///
@@ -29,8 +29,8 @@ public struct CollectionPage: Sendable, Equatable {
     public let next: [UInt8]?
 
     static let specs: [CommandSpec] = [
-        CommandSpec("flotilla.page", 4, .read, "Returns a page of a collection.", read),
-        CommandSpec("flotilla.load", -3, .add, "Adds items to a collection.", load),
+        CommandSpec("flotilla.page", 4, .v3, .read, "Returns a page of a collection.", read),
+        CommandSpec("flotilla.load", -3, .v3, .add, "Adds items to a collection.", load),
     ]
 
     /// The command that reads a page. The first page has an empty cursor.
@@ -44,7 +44,7 @@ public struct CollectionPage: Sendable, Equatable {
     }
 
     /// Returns `nil` if the key is absent or holds a string.
-    public init?(_ answer: KeyAnswer) {
+    public init?(_ answer: CommandResult) {
         let parts: [Reply] = answer.reply.items
         guard parts.count == 3, case let record = KeyRecord(row: parts[0].contents), let count = record.elementCount
         else { return nil }

@@ -3,16 +3,17 @@ internal import Keyspace
 /// Bit commands on strings. Bit 0 is the most significant bit of the first byte.
 enum BitCommands {
     static let all: [CommandSpec] = [
-        CommandSpec("getbit", 3, .read, "Returns a bit.") { call in
+        CommandSpec("getbit", 3, .v3, .read, "Returns a bit.") { call in
             let (key, offset): ([UInt8], Int) = (try call.next(), try BitField.offset(try call.next()))
             return .flag(try string(key, call)?.value[bit: offset] ?? false)
         },
-        CommandSpec("setbit", 4, .update, "Sets a bit and returns its old value.", setBit),
-        CommandSpec("bitcount", -2, .read, "Counts the set bits.", count),
-        CommandSpec("bitpos", -3, .read, "Finds the first set or clear bit.", position),
-        CommandSpec("bitop", -4, .store, keys: .range(first: 1, last: -1), "Combines strings bit by bit.", combine),
-        CommandSpec("bitfield", -2, .update, "Reads and writes integer fields of a string.", fields),
-        CommandSpec("bitfield_ro", -2, .read, "Reads integer fields of a string.", fields),
+        CommandSpec("setbit", 4, .v3, .update, "Sets a bit and returns its old value.", setBit),
+        CommandSpec("bitcount", -2, .v3, .read, "Counts the set bits.", count),
+        CommandSpec("bitpos", -3, .v3, .read, "Finds the first set or clear bit.", position),
+        CommandSpec(
+            "bitop", -4, .v3, .store, keys: .range(first: 1, last: -1), "Combines strings bit by bit.", combine),
+        CommandSpec("bitfield", -2, .v3, .update, "Reads and writes integer fields of a string.", fields),
+        CommandSpec("bitfield_ro", -2, .v3, .read, "Reads integer fields of a string.", fields),
     ]
 
     private static func string(_ key: [UInt8], _ call: Call) throws -> KeyRecord? {
@@ -138,7 +139,7 @@ enum BitCommands {
             var value: [UInt8] = try string(key, call)?.value ?? []
             return .array(fields.map { $0.apply(to: &value) })
         }
-        guard call.command.spec.effect != .read else {
+        guard call.spec.effect != .read else {
             throw ReplyError("ERR BITFIELD_RO only supports the GET subcommand")
         }
         var replies: [Reply] = []

@@ -8,34 +8,34 @@ final class HashValue: MemberTable {
 
 enum HashCommands {
     static let all: [CommandSpec] = [
-        CommandSpec("hset", -4, .add, "Sets fields of a hash.", set),
-        CommandSpec("hmset", -4, .add, "Sets fields of a hash.") { call in
+        CommandSpec("hset", -4, .v3, .add, "Sets fields of a hash.", set),
+        CommandSpec("hmset", -4, .v3, .add, "Sets fields of a hash.") { call in
             _ = try set(call)
             return .ok
         },
-        CommandSpec("hsetnx", 4, .add, "Sets a field that does not exist.") { call in
+        CommandSpec("hsetnx", 4, .v3, .add, "Sets a field that does not exist.") { call in
             let hash: HashValue = try call.open()
             return .flag(try hash.update(try call.next()) { try $0 ?? call.next() } == nil)
         },
-        CommandSpec("hget", 3, .read, "Returns a field's value.") { .optional(try value($0)) },
-        CommandSpec("hexists", 3, .read, "Tests whether a field exists.") { .flag(try value($0) != nil) },
-        CommandSpec("hstrlen", 3, .read, "Returns the length of a field's value.") {
+        CommandSpec("hget", 3, .v3, .read, "Returns a field's value.") { .optional(try value($0)) },
+        CommandSpec("hexists", 3, .v3, .read, "Tests whether a field exists.") { .flag(try value($0) != nil) },
+        CommandSpec("hstrlen", 3, .v3, .read, "Returns the length of a field's value.") {
             .integer(try value($0)?.count ?? 0)
         },
-        CommandSpec("hmget", -3, .read, "Returns the values of several fields.", values),
-        CommandSpec("hdel", -3, .remove, "Deletes fields.") { try HashValue.removeMembers($0) },
-        CommandSpec("hlen", 2, .read, "Returns the number of fields.") { try HashValue.length($0) },
-        CommandSpec("hkeys", 2, .read, "Returns all fields.") { .strings(try entries($0).map { $0.member }) },
-        CommandSpec("hvals", 2, .read, "Returns all values.") { .strings(try entries($0).map { $0.payload }) },
-        CommandSpec("hgetall", 2, .read, "Returns all fields and values.") {
+        CommandSpec("hmget", -3, .v3, .read, "Returns the values of several fields.", values),
+        CommandSpec("hdel", -3, .v3, .remove, "Deletes fields.") { try HashValue.removeMembers($0) },
+        CommandSpec("hlen", 2, .v3, .read, "Returns the number of fields.") { try HashValue.length($0) },
+        CommandSpec("hkeys", 2, .v3, .read, "Returns all fields.") { .strings(try entries($0).map { $0.member }) },
+        CommandSpec("hvals", 2, .v3, .read, "Returns all values.") { .strings(try entries($0).map { $0.payload }) },
+        CommandSpec("hgetall", 2, .v3, .read, "Returns all fields and values.") {
             .strings(try entries($0).flatMap { [$0.member, $0.payload] }, as: .map)
         },
-        CommandSpec("hincrby", 4, .update, "Adds to an integer field.", increment),
-        CommandSpec("hincrbyfloat", 4, .update, "Adds to a decimal field.", incrementDecimal),
-        CommandSpec("hrandfield", -2, .read, isRandom: true, "Returns random fields.") {
+        CommandSpec("hincrby", 4, .v3, .update, "Adds to an integer field.", increment),
+        CommandSpec("hincrbyfloat", 4, .v3, .update, "Adds to a decimal field.", incrementDecimal),
+        CommandSpec("hrandfield", -2, .v3, .read, flags: [.random], "Returns random fields.") {
             try HashValue.randomMembers($0, payloadOption: "WITHVALUES")
         },
-        CommandSpec("hscan", -3, .read, "Iterates over a hash.") { try HashValue.scan($0) },
+        CommandSpec("hscan", -3, .v3, .read, "Iterates over a hash.") { try HashValue.scan($0) },
     ]
 
     private static func entries(_ call: Call) throws -> [MemberTable.Entry] { try (call.open() as HashValue).all() }

@@ -1,191 +1,111 @@
-public import Bytes
-public import Keyspace
+internal import Keyspace
 
-// Commands on keys of any type.
+/// Commands on keys of any type.
+enum KeyCommands {
+    static let all: [CommandSpec] = [
+        count("del", .delete(), flags: []), count("unlink", .delete()), count("exists", .read), count("touch", .read),
+        expire("expire", like: "EX", "Sets a key's TTL in seconds."),
+        expire("pexpire", like: "PX", "Sets a key's TTL in milliseconds."),
+        expire("expireat", like: "EXAT", "Sets a key's expiry time in Unix seconds."),
+        expire("pexpireat", like: "PXAT", "Sets a key's expiry time in Unix milliseconds."),
+        expiry("ttl", unit: 1_000, isRelative: true, "Returns a key's TTL in seconds."),
+        expiry("pttl", unit: 1, isRelative: true, "Returns a key's TTL in milliseconds."),
+        expiry("expiretime", unit: 1_000, isRelative: false, "Returns a key's expiry time in Unix seconds."),
+        expiry("pexpiretime", unit: 1, isRelative: false, "Returns a key's expiry time in Unix milliseconds."),
+        .translated("persist", 2, .v2, .remove, flags: [.fast], "Removes a key's TTL.") {
+            CommandPlan(try $0.next(), .limit(.endless, if: .hasEnd))
+        },
+        .translated("type", 2, .v2, .read, flags: [.fast], "The type of a key's value.") {
+            CommandPlan(try $0.next(), .read) { results, _ in .status(results.first?.header?.type.name ?? "none") }
+        },
+        .translated("rename", 3, .v2, .remove, keys: .two, access: [[.reads, .writes], .writes], "Renames a key.") {
+            try CommandPlan($0.next(), .rename(to: $0.next(), replaces: true), StringCommands.okOrNull)
+        },
+        .translated(
+            "renamenx", 3, .v2, .remove, keys: .two, access: [[.reads, .writes], .writes], flags: [.fast],
+            "Renames a key if the new name does not exist."
+        ) { try CommandPlan($0.next(), .rename(to: $0.next(), replaces: false)) },
+        .translated(
+            "copy", -3, .v2, .add, keys: .two, access: [.reads, .writes], "Copies a value to another key.", copy),
+        .translated("object|encoding", 3, .v2, .read, "Returns the encoding that Redis would use.", encoding),
+    ]
 
-/// Deletes a key if a condition holds. It fails for an absent key.
-public struct DeleteKey: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 2
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let condition: KeyCondition
-
-    public var traits: CommandTraits {
-        condition == .always ? [.writes, .neverAborts] : condition.traits.union(.writes)
-    }
-    public var argumentBytes: Int { condition.operandBytes }
-
-    public init(_ key: [UInt8], if condition: KeyCondition = .always) {
-        self.key = key
-        self.condition = condition
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, if: try KeyCondition(from: &reader))
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        condition.encode(to: &writer)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        guard let record = try rows.record(key), condition.holds(of: record) else { return .done(false) }
-        try rows.store(nil, at: key)
-        return .done(true)
-    }
-}
-
-/// Sets or removes a key's expiry. A time in the past deletes the key.
-public struct ExpireKey: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 6
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    private(set) var lifetime: KeyLifetime
-    let condition: LifetimeCondition
-
-    public var traits: CommandTraits { .writes }
-    public var expiry: KeyLifetime? {
-        get { lifetime == .endless || lifetime == .kept ? nil : lifetime }
-        set { lifetime = newValue ?? lifetime }
-    }
-
-    public init(_ key: [UInt8], _ lifetime: KeyLifetime, if condition: LifetimeCondition = []) {
-        self.key = key
-        self.lifetime = lifetime
-        self.condition = condition
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, try KeyLifetime(from: &reader), if: LifetimeCondition(rawValue: try reader.byte()))
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        lifetime.encode(to: &writer)
-        writer.byte(condition.rawValue)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        guard var record = try rows.record(key) else { return .done(false) }
-        let now: UInt64 = try rows.now()
-        let expiry: UInt64? = lifetime.end(now: now, before: record.end)
-        guard condition.allows(expiry, after: record.end) else { return .done(false) }
-        record.end = expiry
-        try rows.store(record.unlessOver(at: now), at: key)
-        return .done(true)
-    }
-}
-
-/// Moves a value and its expiry to another key.
-public struct RenameKey: KeyCommand, DecodableCommand {
-    static let tags: [UInt8] = [7, 8]
-    public let key: [UInt8]
-    let target: [UInt8]
-    let replaces: Bool
-
-    public var traits: CommandTraits { [.reads, .writes] }
-    public var destination: [UInt8]? { target }
-    public var argumentBytes: Int { target.count }
-
-    public init(_ key: [UInt8], to target: [UInt8], replaces: Bool) {
-        self.key = key
-        self.target = target
-        self.replaces = replaces
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, to: try reader.blob(), replaces: tag == 8)
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(replaces ? 8 : 7)
-        writer.blob(target)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        let result: KeyAnswer = try CopyKey(key, to: target, replaces: replaces).copyRecord(on: &rows)
-        guard try rows.record(key) != nil else { return .refused(.noSuchKey) }
-        guard key != target else { return .done(replaces) }
-        if result.cameAbout { try rows.store(nil, at: key) }
-        return result
-    }
-}
-
-/// Copies a value and its expiry to another key.
-public struct CopyKey: KeyCommand, DecodableCommand {
-    static let tags: [UInt8] = [9, 10]
-    public let key: [UInt8]
-    let target: [UInt8]
-    let replaces: Bool
-
-    public var traits: CommandTraits { [.reads, .logged, .addsData] }
-    public var destination: [UInt8]? { target }
-    public var argumentBytes: Int { target.count }
-
-    public init(_ key: [UInt8], to target: [UInt8], replaces: Bool) {
-        self.key = key
-        self.target = target
-        self.replaces = replaces
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, to: try reader.blob(), replaces: tag == 10)
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(replaces ? 10 : 9)
-        writer.blob(target)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        let result: KeyAnswer = try copyRecord(on: &rows)
-        if result.cameAbout, var record = try rows.record(target), let prefix = record.elementPrefix {
-            record.value = try rows.elements.copyCollection(at: prefix).dropFirst() + Array(record.value.dropFirst(8))
-            try rows.store(record, at: target)
+    private static func count(_ name: String, _ action: KeyAction, flags: [CommandSpec.Flag] = [.fast]) -> CommandSpec {
+        let (effect, summary): (CommandSpec.Effect, String) =
+            action == .read ? (.read, "Counts the given keys that exist.") : (.remove, "Deletes keys.")
+        return .translated(name, -2, .v2, effect, keys: .all, flags: flags + [.scatters], summary) { call in
+            CommandPlan(try call.rest().map { KeyStep($0, action).command }) { results, _ in
+                .integer(results.count { $0 == .done(true) || $0.header != nil })
+            }
         }
-        return result
     }
 
-    /// Afterwards, both keys of a collection refer to the same elements.
-    fileprivate func copyRecord(on rows: inout RowView) throws -> KeyAnswer {
-        let (record, old): (KeyRecord?, KeyRecord?) = (try rows.record(key), try rows.record(target))
-        let copies: Bool = record != nil && key != target && (replaces || old == nil)
-        if copies { try rows.store(record, at: target) }
-        rows.cost += (copies ? record : old)?.value.count ?? 0
-        return .done(copies)
+    private static func expire(_ name: String, like option: String, _ summary: String) -> CommandSpec {
+        let conditions: [String: LifetimeCondition] = ["NX": .isEndless, "XX": .hasEnd, "GT": .grows, "LT": .shrinks]
+        return .translated(name, -3, .v2, .remove, flags: [.fast], summary) { call in
+            let (key, time) = (try call.next(), try call.next())
+            let condition: LifetimeCondition = try call.rest().reduce([]) { all, word in
+                guard let one = conditions[word.uppercasedText] else {
+                    throw ReplyError("ERR Unsupported option \(word.excerpt)")
+                }
+                return all.union(one)
+            }
+            if condition.contains(.isEndless), condition != .isEndless {
+                throw ReplyError("ERR NX and XX, GT or LT options at the same time are not compatible")
+            }
+            if condition.isSuperset(of: [.grows, .shrinks]) {
+                throw ReplyError("ERR GT and LT options at the same time are not compatible")
+            }
+            return CommandPlan(key, .limit(try call.lifetime(option, time, allowsPast: true), if: condition))
+        }
+    }
+
+    private static func expiry(_ name: String, unit: UInt64, isRelative: Bool, _ summary: String) -> CommandSpec {
+        .translated(name, 2, .v2, .read, flags: [.fast, .revealsExpiry], summary) { call in
+            CommandPlan(try call.next(), .read) { results, now in
+                guard let header = results.first?.header else { return .integer(-2) }
+                guard let time = header.expiry.map({ isRelative ? $0 - min($0, now) : $0 }) else { return .integer(-1) }
+                return .integer(Int(clamping: time / unit + (time % unit + unit / 2) / unit))
+            }
+        }
+    }
+
+    private static func copy(_ call: ClientCommand) throws -> CommandPlan {
+        let (key, target) = (try call.next(), try call.next())
+        var replaces = false
+        while call.remaining > 0 {
+            if try call.choose("REPLACE", or: "DB") {
+                replaces = true
+            } else if try call.integer() != call.database.number {
+                throw ReplyError(
+                    call.database.isStandalone
+                        ? "ERR COPY works only within the selected database" : "ERR DB index is out of range")
+            }
+        }
+        guard key != target else { throw ReplyError("ERR source and destination objects are the same") }
+        return CommandPlan(key, .copy(to: target, replaces: replaces))
+    }
+
+    private static func encoding(_ call: ClientCommand) throws -> CommandPlan {
+        CommandPlan(try call.next(), .read) { results, _ in
+            guard case .value(let value, _, _)? = results.first else {
+                let encodings: [ValueType: String] = [.list: "quicklist", .sortedSet: "skiplist", .stream: "stream"]
+                return results.first?.header.map { .text(encodings[$0.type] ?? "hashtable") } ?? .null
+            }
+            return .text(value.count > 44 ? "raw" : Int64(decimal: value) == nil ? "embstr" : "int")
+        }
     }
 }
 
-/// Tests a condition, and skips the following commands if it does not hold.
-public struct CheckKey: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 14
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let condition: KeyCondition
-    let skipped: Int
-
-    public var traits: CommandTraits { condition.traits.union(.logged) }
-    public var argumentBytes: Int { condition.operandBytes }
-    public var skipsOnFailure: Int { skipped }
-
-    public init(_ key: [UInt8], _ condition: KeyCondition, orSkip skipped: Int) {
-        self.key = key
-        self.condition = condition
-        self.skipped = skipped
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, try KeyCondition(from: &reader), orSkip: Int(clamping: try reader.varint()))
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        condition.encode(to: &writer)
-        writer.varint(UInt64(clamping: skipped))
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        .done(condition.holds(of: try rows.record(key)))
+extension ClientCommand {
+    /// Parses the time of `EX`, `PX`, `EXAT` or `PXAT`. With `allowsPast`, a time of 0 or less deletes the key.
+    func lifetime(_ option: String, _ text: [UInt8], allowsPast: Bool = false) throws -> KeyLifetime {
+        guard let number = Int64(decimal: text) else { throw ReplyError.notAnInteger }
+        let (time, overflows) = number.multipliedReportingOverflow(by: option.hasPrefix("P") ? 1 : 1_000)
+        // Adding the current time to a TTL must not overflow either.
+        guard time > 0 || allowsPast, !overflows, option.hasSuffix("AT") || time < Int64.max / 2 else {
+            throw ReplyError("ERR invalid expire time in '\(spec.name)' command")
+        }
+        return time <= 0 ? .until(0) : option.hasSuffix("AT") ? .until(UInt64(time)) : .lasts(UInt64(time))
     }
 }

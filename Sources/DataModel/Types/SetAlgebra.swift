@@ -1,3 +1,5 @@
+internal import Keyspace
+
 /// Unions, intersections and differences of sets and sorted sets.
 struct SetAlgebra {
     private enum Operation: String, CaseIterable {
@@ -18,7 +20,7 @@ struct SetAlgebra {
 
     static let setCommands: [CommandSpec] =
         Operation.allCases.flatMap(setCommands) + [
-            CommandSpec("sintercard", -3, .read, keys: .counted(countAt: 0), "Counts the intersection of sets.") {
+            CommandSpec("sintercard", -3, .v3, .read, keys: .counted(countAt: 0), "Counts the intersection of sets.") {
                 call in
                 let count: Int = try call.integer(atLeast: 1, or: ReplyError("ERR numkeys should be greater than 0"))
                 guard count <= call.remaining else {
@@ -31,8 +33,9 @@ struct SetAlgebra {
 
     static let sortedSetCommands: [CommandSpec] =
         Operation.allCases.flatMap(sortedSetCommands) + [
-            CommandSpec("zintercard", -3, .read, keys: .counted(countAt: 0), "Counts the intersection of sorted sets.")
-            {
+            CommandSpec(
+                "zintercard", -3, .v3, .read, keys: .counted(countAt: 0), "Counts the intersection of sorted sets."
+            ) {
                 try SetAlgebra(.inter, try scoredInputs($0)).count(upTo: try limit($0))
             }
         ]
@@ -43,11 +46,13 @@ struct SetAlgebra {
             return sets[0].ordered(try SetAlgebra(operation, sets).result().map { ($0.member, []) }).map { $0.member }
         }
         return [
-            CommandSpec("s\(operation.rawValue)", -2, .read, keys: .all, "Returns the \(operation.noun) of sets.") {
+            CommandSpec("s\(operation.rawValue)", -2, .v3, .read, keys: .all, "Returns the \(operation.noun) of sets.")
+            {
                 .strings(try members($0), as: .set)
             },
-            CommandSpec("s\(operation.rawValue)store", -3, .store, keys: .all, "Stores the \(operation.noun) of sets.")
-            { call in
+            CommandSpec(
+                "s\(operation.rawValue)store", -3, .v3, .store, keys: .all, "Stores the \(operation.noun) of sets."
+            ) { call in
                 let (key, members): ([UInt8], [[UInt8]]) = (try call.next(), try members(call))
                 let target: SetValue = try call.replace(key)
                 for member in members { try target.insert(member) }
@@ -59,7 +64,7 @@ struct SetAlgebra {
     private static func sortedSetCommands(_ operation: Operation) -> [CommandSpec] {
         [
             CommandSpec(
-                "z\(operation.rawValue)", -3, .read, keys: .counted(countAt: 0),
+                "z\(operation.rawValue)", -3, .v3, .read, keys: .counted(countAt: 0),
                 "Returns the \(operation.noun) of sorted sets."
             ) { call in
                 var algebra: SetAlgebra = SetAlgebra(operation, try scoredInputs(call))
@@ -67,7 +72,7 @@ struct SetAlgebra {
                 return ScoredMember.reply(try algebra.result(), withScores: withScores)
             },
             CommandSpec(
-                "z\(operation.rawValue)store", -4, .store, keys: .counted(countAt: 1, hasDestination: true),
+                "z\(operation.rawValue)store", -4, .v3, .store, keys: .counted(countAt: 1, hasDestination: true),
                 "Stores the \(operation.noun) of sorted sets."
             ) { call in
                 let key: [UInt8] = try call.next()
@@ -91,7 +96,7 @@ struct SetAlgebra {
     private static func scoredInputs(_ call: Call) throws -> [MemberTable] {
         let count: Int = try call.integer()
         guard count > 0 else {
-            throw ReplyError("ERR at least 1 input key is needed for '\(call.command.spec.name)' command")
+            throw ReplyError("ERR at least 1 input key is needed for '\(call.spec.name)' command")
         }
         return try call.take(count).map { key -> MemberTable in
             if try call.record(key)?.type == .set { return try call.open(key) as SetValue }

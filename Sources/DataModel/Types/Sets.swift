@@ -1,3 +1,5 @@
+internal import Keyspace
+
 final class SetValue: MemberTable {
     override class var type: ValueType { .set }
 
@@ -13,23 +15,23 @@ enum SetCommands {
     static let all: [CommandSpec] = members + SetAlgebra.setCommands
 
     private static let members: [CommandSpec] = [
-        CommandSpec("sadd", -3, .add, "Adds members to a set.") { call in
+        CommandSpec("sadd", -3, .v3, .add, "Adds members to a set.") { call in
             let set: SetValue = try call.open()
             return .integer(try call.rest().count { try set.insert($0) })
         },
-        CommandSpec("srem", -3, .remove, "Removes members.") { try SetValue.removeMembers($0) },
-        CommandSpec("scard", 2, .read, "Returns the number of members.") { try SetValue.length($0) },
-        CommandSpec("sismember", 3, .read, "Tests whether a member exists.") { try contains($0).first ?? .null },
-        CommandSpec("smismember", -3, .read, "Tests whether several members exist.") { .array(try contains($0)) },
-        CommandSpec("smembers", 2, .read, "Returns all members.") {
+        CommandSpec("srem", -3, .v3, .remove, "Removes members.") { try SetValue.removeMembers($0) },
+        CommandSpec("scard", 2, .v3, .read, "Returns the number of members.") { try SetValue.length($0) },
+        CommandSpec("sismember", 3, .v3, .read, "Tests whether a member exists.") { try contains($0).first ?? .null },
+        CommandSpec("smismember", -3, .v3, .read, "Tests whether several members exist.") { .array(try contains($0)) },
+        CommandSpec("smembers", 2, .v3, .read, "Returns all members.") {
             .strings(try ($0.open() as SetValue).all().map { $0.member }, as: .set)
         },
-        CommandSpec("smove", 4, .update, keys: .two, "Moves a member to another set.", move),
-        CommandSpec("spop", -2, .pop, isRandom: true, "Removes and returns random members.", pop),
-        CommandSpec("srandmember", -2, .read, isRandom: true, "Returns random members.") {
+        CommandSpec("smove", 4, .v3, .update, keys: .two, "Moves a member to another set.", move),
+        CommandSpec("spop", -2, .v3, .pop, flags: [.random], "Removes and returns random members.", pop),
+        CommandSpec("srandmember", -2, .v3, .read, flags: [.random], "Returns random members.") {
             try SetValue.randomMembers($0, payloadOption: nil)
         },
-        CommandSpec("sscan", -3, .read, "Iterates over a set.") { try SetValue.scan($0) },
+        CommandSpec("sscan", -3, .v3, .read, "Iterates over a set.") { try SetValue.scan($0) },
     ]
 
     private static func contains(_ call: Call) throws -> [Reply] {

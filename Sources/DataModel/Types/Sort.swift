@@ -1,10 +1,13 @@
+internal import Keyspace
+
 /// `SORT`. As in Redis Cluster, patterns cannot refer to other keys.
 enum SortCommands {
     static let all: [CommandSpec] = [
         CommandSpec(
-            "sort", -2, .store, keys: .custom(keys), adding: .returnsValues, "Sorts a list, a set or a sorted set.",
+            "sort", -2, .v3, .store, keys: .custom(keys), adding: .returnsValues,
+            "Sorts a list, a set or a sorted set.",
             sort),
-        CommandSpec("sort_ro", -2, .read, "The read-only form of SORT.", sort),
+        CommandSpec("sort_ro", -2, .v3, .read, "The read-only form of SORT.", sort),
     ]
 
     /// The destination comes first.
@@ -29,7 +32,7 @@ enum SortCommands {
                 isAlphabetic = true
             } else if call.remaining > 2, call.accept("LIMIT") {
                 (offset, limit) = (try call.integer(), try call.integer())
-            } else if call.command.spec.effect == .store, call.accept("STORE") {
+            } else if call.spec.effect == .store, call.accept("STORE") {
                 destination = try call.next()
             } else if call.accept("BY") {
                 guard try !call.next().contains(UInt8(ascii: "*")) else { throw unsupported }

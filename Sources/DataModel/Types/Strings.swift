@@ -1,237 +1,163 @@
-public import Bytes
-public import Keyspace
+internal import Keyspace
 
-/// Returns a key's value, expiry and version.
-public struct GetString: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 0
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
+enum StringCommands {
+    static let all: [CommandSpec] = [
+        .translated("get", 2, .v2, .read, flags: [.fast], "The value of a key.") { CommandPlan(try $0.next(), .read) },
+        .translated("set", -3, .v2, .add, "Sets a key, with optional conditions and TTL.", set),
+        .translated("setnx", 3, .v2, .add, flags: [.fast], "Sets a key that is absent.") {
+            try CommandPlan($0.next(), .set(value: $0.next(), if: .absent))
+        },
+        .translated("setex", 4, .v2, .add, "Sets a key with a TTL in seconds.") { try set($0, expiring: "EX") },
+        .translated("psetex", 4, .v2, .add, "Sets a key with a TTL in milliseconds.") { try set($0, expiring: "PX") },
+        .translated("getset", 3, .v2, .update, flags: [.fast], "Sets a key and returns its old value.") {
+            try get($0.next(), then: .set(value: $0.next()))
+        },
+        .translated("getdel", 2, .v2, .pop, flags: [.fast], "Deletes a key and returns its value.") {
+            get(try $0.next(), then: .delete())
+        },
+        .translated("getex", -2, .v2, .pop, flags: [.fast], "Returns a value and changes its TTL.", getAndExpire),
+        .translated("delifeq", 3, .v2, .pop, flags: [.fast], "Deletes a key that has this value.") {
+            try CommandPlan($0.next(), .delete(if: .equal($0.next())))
+        },
+        .translated("mget", -2, .v2, .read, keys: .all, flags: [.fast, .scatters], "The values of several keys.") {
+            CommandPlan(try $0.rest().map { GetString($0) }) { results, _ in
+                .array(results.map { $0.isWrongType ? .null : $0.reply })
+            }
+        },
+        .translated("mset", -3, .v2, .add, keys: .pairs, "Sets several keys at once.") {
+            CommandPlan(try pairs($0, if: .always), okOrNull)
+        },
+        .translated("msetnx", -3, .v2, .add, keys: .pairs, "Sets several keys if all of them are absent.") {
+            CommandPlan(try pairs($0, if: .absent), isAllOrNothing: true) { results, _ in
+                results.last?.reply ?? .integer(0)
+            }
+        },
+        .translated("append", 3, .v2, .add, flags: [.fast], "Appends to a value.") {
+            try CommandPlan($0.next(), .append($0.next()))
+        },
+        .translated("strlen", 2, .v2, .read, flags: [.fast], "Returns a value's length in bytes.") {
+            read(try $0.next()) { .integer($0.count) }
+        },
+        .translated("getrange", 4, .v2, .read, "Part of a value.", range),
+        .translated("substr", 4, .v2, .read, "Part of a value; the old name of GETRANGE.", range),
+        .translated("setrange", 4, .v2, .add, "Overwrites part of a value at an offset.") { call in
+            let (key, offset) = (try call.next(), try call.integer())
+            guard offset >= 0 else { throw ReplyError("ERR offset is out of range") }
+            return CommandPlan(key, .overwrite(from: offset, try call.next()))
+        },
+        increment("incr", 2, "Adds 1 to a number.") { _ in 1 },
+        increment("decr", 2, "Subtracts 1 from a number.") { _ in -1 },
+        increment("incrby", 3, "Adds to a number.") { try $0.integer() },
+        increment("decrby", 3, "Subtracts from a number.") { call in
+            guard case let amount = try call.integer(), amount != .min else {
+                throw ReplyError("ERR decrement would overflow")
+            }
+            return -amount
+        },
+        .translated("incrbyfloat", 3, .v2, .update, flags: [.fast], "Adds to a number with decimals.", addDecimal),
+    ]
 
-    public var traits: CommandTraits { [.reads, .returnsValues, .returnsRecord] }
-
-    public init(_ key: [UInt8]) {
-        self.key = key
+    /// `OK`, or null if a condition failed.
+    static let okOrNull: CommandPlan.Formatter = { results, _ in
+        if case .done(let isDone)? = results.last { isDone ? .ok : .null } else { results.last?.reply ?? .null }
     }
 
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key)
-    }
+    private static let expiryOptions: [String] = ["EX", "PX", "EXAT", "PXAT"]
 
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        try rows.record(key)?.answer ?? .absent
-    }
-}
-
-/// The read of a command that also writes the key, such as `GETDEL`. The write is skipped if the key is a collection.
-public struct GetBeforeWrite: KeyCommand, DecodableCommand {
-    static let tags: [UInt8] = [32]
-    public let key: [UInt8]
-
-    public var traits: CommandTraits { [.reads, .returnsValues, .guardsNext] }
-
-    public init(_ key: [UInt8]) { self.key = key }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) { self.init(key) }
-
-    public func encode(to writer: inout ByteWriter) { writer.byte(Self.tags[0]) }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer { try GetString(key).execute(on: &rows) }
-}
-
-/// Sets a value if a condition holds.
-public struct SetString: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 1
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let value: [UInt8]
-    public let condition: KeyCondition
-    private(set) var lifetime: KeyLifetime
-
-    public var traits: CommandTraits { condition.traits.union([.writes, .addsData]) }
-    public var argumentBytes: Int { value.count + condition.operandBytes }
-    public var expiry: KeyLifetime? {
-        get { lifetime == .endless || lifetime == .kept ? nil : lifetime }
-        set { lifetime = newValue ?? lifetime }
-    }
-    public var blindWrite: [UInt8]? {
-        guard case .always = condition, case .endless = lifetime, value.count <= Limits.valueBytesMax else {
-            return nil
-        }
-        return value
-    }
-
-    public init(
-        _ key: [UInt8], value: [UInt8], if condition: KeyCondition = .always, _ lifetime: KeyLifetime = .endless
-    ) {
-        self.key = key
-        self.value = value
-        self.condition = condition
-        self.lifetime = lifetime
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, value: try reader.blob(), if: try KeyCondition(from: &reader), try KeyLifetime(from: &reader))
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        writer.blob(value)
-        condition.encode(to: &writer)
-        lifetime.encode(to: &writer)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        let now: UInt64 = try rows.now()
-        return try rows.update(key) { record in
-            guard condition.holds(of: record) else { return .done(false) }
-            guard value.count <= Limits.valueBytesMax else { return .refused(.tooLong) }
-            record = KeyRecord(value: value, end: lifetime.end(now: now, before: record?.end)).unlessOver(at: now)
-            return .done(true)
+    /// An absent key counts as empty.
+    private static func read(_ key: [UInt8], _ reply: @escaping @Sendable ([UInt8]) -> Reply) -> CommandPlan {
+        CommandPlan(key, .read) { results, _ in
+            results.first?.isWrongType == true ? .wrongType : reply(results.first?.reply.contents ?? [])
         }
     }
-}
 
-/// Appends to a value and returns its new length. An absent key counts as empty.
-public struct AppendString: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 3
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let suffix: [UInt8]
-
-    public var traits: CommandTraits { [.writes, .addsData, .needsString] }
-    public var argumentBytes: Int { suffix.count }
-
-    public init(_ key: [UInt8], _ suffix: [UInt8]) {
-        self.key = key
-        self.suffix = suffix
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, try reader.blob())
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        writer.blob(suffix)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        try rows.update(key) { overwrite(&$0, at: $0?.value.count ?? 0, with: suffix) }
-    }
-}
-
-/// Overwrites part of a value and returns its new length. A gap is filled with zeros.
-public struct SetRange: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 4
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let offset: Int
-    let bytes: [UInt8]
-
-    public var traits: CommandTraits { [.writes, .addsData, .needsString] }
-    public var argumentBytes: Int { bytes.count }
-
-    public init(_ key: [UInt8], offset: Int, _ bytes: [UInt8]) {
-        self.key = key
-        self.offset = offset
-        self.bytes = bytes
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, offset: Int(clamping: try reader.varint()), try reader.blob())
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        writer.varint(UInt64(clamping: offset))
-        writer.blob(bytes)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        guard !bytes.isEmpty else { return .length(try rows.record(key)?.value.count ?? 0) }
-        return try rows.update(key) { overwrite(&$0, at: offset, with: bytes) }
-    }
-}
-
-/// Adds to a 64-bit integer and returns the sum. An absent key counts as 0.
-public struct Increment: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 5
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let amount: Int64
-
-    public var traits: CommandTraits { [.reads, .writes, .addsData, .needsString] }
-
-    public init(_ key: [UInt8], by amount: Int64) {
-        self.key = key
-        self.amount = amount
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, by: Int64(bitPattern: try reader.fixed64()))
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        writer.fixed64(UInt64(bitPattern: amount))
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        try rows.update(key) { record in
-            guard let old = record.map({ Int64(decimal: $0.value) }) ?? 0 else { return .refused(.notANumber) }
-            let (sum, overflows): (Int64, Bool) = old.addingReportingOverflow(amount)
-            guard !overflows else { return .refused(.overflow) }
-            record = KeyRecord(value: Array(String(sum).utf8), end: record?.end)
-            return .number(sum)
+    private static func get(_ key: [UInt8], then write: KeyAction) -> CommandPlan {
+        CommandPlan([GetString(key, guardsNext: true), KeyStep(key, write)]) { results, _ in
+            if case .refused? = results.last { results.last?.reply ?? .null } else { results.first?.reply ?? .null }
         }
     }
-}
 
-/// Adds to a decimal number and returns the new record. An absent key counts as 0.
-public struct IncrementDecimal: KeyCommand, DecodableCommand {
-    static let tag: UInt8 = 11
-    static let tags: [UInt8] = [tag]
-    public let key: [UInt8]
-    let amount: [UInt8]
-
-    public var traits: CommandTraits { [.reads, .writes, .addsData, .returnsValues, .needsString] }
-    public var argumentBytes: Int { amount.count }
-
-    public init(_ key: [UInt8], by amount: [UInt8]) {
-        self.key = key
-        self.amount = amount
-    }
-
-    init(tag: UInt8, key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key, by: try reader.blob())
-    }
-
-    public func encode(to writer: inout ByteWriter) {
-        writer.byte(Self.tag)
-        writer.blob(amount)
-    }
-
-    public func execute(on rows: inout RowView) throws -> KeyAnswer {
-        let result: KeyAnswer = try rows.update(key) { record in
-            guard let old = DecimalNumber(record?.value ?? [UInt8(ascii: "0")]), let amount = DecimalNumber(amount)
-            else { return .refused(.notANumber) }
-            guard let sum = old.adding(amount) else { return .refused(.overflow) }
-            record = KeyRecord(value: sum.text, end: record?.end)
-            return .done(true)
+    private static func range(_ call: ClientCommand) throws -> CommandPlan {
+        let (key, start, end) = (try call.next(), try call.integer(), try call.integer())
+        return read(key) { value in
+            let range = indexRange(start, max(end, -value.count), count: value.count)
+            return .bytes(start < 0 && start > end ? [] : Array(value[range]))
         }
-        return result.cameAbout ? try GetString(key).execute(on: &rows) : result
     }
-}
 
-private func overwrite(_ record: inout KeyRecord?, at offset: Int, with bytes: [UInt8]) -> KeyAnswer {
-    guard offset >= 0, offset <= Limits.valueBytesMax - bytes.count else { return .refused(.tooLong) }
-    var changed: KeyRecord = record.take() ?? KeyRecord(value: [])
-    changed.value += repeatElement(0, count: max(0, offset - changed.value.count))
-    changed.value.replaceSubrange(offset..<min(offset + bytes.count, changed.value.count), with: bytes)
-    record = changed
-    return .length(changed.value.count)
+    private static func set(_ call: ClientCommand) throws -> CommandPlan {
+        let (key, value) = (try call.next(), try call.next())
+        var (condition, lifetime, returnsOld) = (KeyCondition.always, KeyLifetime.endless, false)
+        var expiry: (option: String, time: [UInt8])?
+        while call.remaining > 0 {
+            // An option may be repeated. Syntax errors take precedence over an invalid time.
+            switch (try call.keyword(), condition) {
+            case ("NX", .always), ("NX", .absent): condition = .absent
+            case ("XX", .always), ("XX", .present): condition = .present
+            case ("IFEQ", .always), ("IFEQ", .equal): condition = .equal(try call.next())
+            case ("GET", _): returnsOld = true
+            case ("KEEPTTL", _) where expiry == nil: lifetime = .kept
+            case (let option, _) where lifetime != .kept && expiry?.option ?? option == option:
+                guard expiryOptions.contains(option) else { throw ReplyError.syntax }
+                expiry = (option, try call.next())
+            default: throw ReplyError.syntax
+            }
+        }
+        if let expiry { lifetime = try call.lifetime(expiry.option, expiry.time) }
+        let write = KeyAction.set(value: value, if: condition, lifetime)
+        return returnsOld ? get(key, then: write) : CommandPlan(key, write, okOrNull)
+    }
+
+    private static func set(_ call: ClientCommand, expiring option: String) throws -> CommandPlan {
+        let (key, lifetime) = (try call.next(), try call.lifetime(option, call.next()))
+        return CommandPlan(key, .set(value: try call.next(), lifetime), okOrNull)
+    }
+
+    private static func getAndExpire(_ call: ClientCommand) throws -> CommandPlan {
+        let key = try call.next()
+        guard let option = call.peek()?.uppercasedText else { return CommandPlan(key, .read) }
+        guard option == "PERSIST" || expiryOptions.contains(option) else { throw ReplyError.syntax }
+        var time: [UInt8]?
+        while call.remaining > 0 {
+            guard try call.keyword() == option else { throw ReplyError.syntax }
+            if option != "PERSIST" { time = try call.next() }
+        }
+        // Writing a key that has no TTL would abort transactions that watch it.
+        guard let time else { return get(key, then: .limit(.endless, if: .hasEnd)) }
+        do { return get(key, then: .limit(try call.lifetime(option, time))) } catch let error as ReplyError {
+            // Redis looks up the key first.
+            return CommandPlan(key, .read) { results, _ in
+                if case .value? = results.first { .error(error.text) } else { results.first?.reply ?? .null }
+            }
+        }
+    }
+
+    private static func pairs(_ call: ClientCommand, if condition: KeyCondition) throws -> [any KeyCommand] {
+        guard call.remaining % 2 == 0 else { throw call.wrongArity }
+        var seen: Set<[UInt8]> = []
+        return try (0..<call.remaining / 2).map { _ in
+            let key = try call.next()
+            // A repeated key exists the second time.
+            return KeyStep(key, .set(value: try call.next(), if: seen.insert(key).inserted ? condition : .always))
+        }
+    }
+
+    private static func increment(
+        _ name: String, _ arity: Int, _ summary: String, by amount: @escaping @Sendable (ClientCommand) throws -> Int
+    ) -> CommandSpec {
+        .translated(name, arity, .v2, .update, flags: [.fast], summary) {
+            try CommandPlan($0.next(), .add(Int64(amount($0))))
+        }
+    }
+
+    private static func addDecimal(_ call: ClientCommand) throws -> CommandPlan {
+        let (key, text) = (try call.next(), try call.next())
+        let notFinite = ReplyError("ERR increment would produce NaN or Infinity")
+        if Double(score: text)?.isInfinite == true { throw notFinite }
+        guard let amount = DecimalNumber(text) else { throw ReplyError.notAFloat }
+        return CommandPlan(key, .addDecimal(amount.breakingTie?.text ?? text)) { results, _ in
+            guard case .refused(let reason)? = results.first else { return results.first?.reply ?? .null }
+            return .error((reason == .overflow ? notFinite : .notAFloat).text)
+        }
+    }
 }

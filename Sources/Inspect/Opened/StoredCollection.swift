@@ -21,7 +21,7 @@ public final class StoredCollection {
         ])
         let damage: EngineError = .corruption(
             place: "the collection \(BytesText.escaped(key)) in shard \(source.shard.shard)")
-        let result: KeyAnswer?
+        let result: CommandResult?
         do { result = try read.execute(on: source, version: 0, isLogged: false).outcome.answers.first } catch {
             throw error as? EngineError ?? damage
         }

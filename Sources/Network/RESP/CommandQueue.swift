@@ -28,7 +28,7 @@ package struct CommandQueue: Sendable {
 
     package enum Completion: Sendable {
         /// The command's results are `outcome.answers[range]`.
-        case executed(number: Int, outcome: KvOutcome, range: Range<Int>)
+        case executed(number: Int, outcome: CommandOutcome, range: Range<Int>)
         case failed(number: Int, slot: Int, KvError)
     }
 
@@ -50,7 +50,7 @@ package struct CommandQueue: Sendable {
     /// The transactions in the current round's batch, or 0 if its requests are concurrent.
     private var batchCount: Int = 0
     /// One for each request of the current round.
-    private var results: [Result<KvOutcome, KvError>?] = []
+    private var results: [Result<CommandOutcome, KvError>?] = []
     private var pendingResults: Int = 0
     /// Limits the next batch. It shrinks when only short prefixes are executed, so that resubmitting stays linear.
     private var window: Int = CommandBatch.countMax
@@ -139,7 +139,7 @@ package struct CommandQueue: Sendable {
     }
 
     /// Records a request's result. Once the round is complete, it returns the finished commands in order.
-    package mutating func finish(_ index: Int, _ result: Result<KvOutcome, KvError>) -> [Completion] {
+    package mutating func finish(_ index: Int, _ result: Result<CommandOutcome, KvError>) -> [Completion] {
         results[index] = result
         pendingResults -= 1
         guard pendingResults == 0 else { return [] }
@@ -155,7 +155,7 @@ package struct CommandQueue: Sendable {
         return completions
     }
 
-    private mutating func completeBatch(_ result: Result<KvOutcome, KvError>) -> [Completion] {
+    private mutating func completeBatch(_ result: Result<CommandOutcome, KvError>) -> [Completion] {
         var completions: [Completion] = []
         completions.reserveCapacity(batchCount)
         switch result {

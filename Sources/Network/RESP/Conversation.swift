@@ -9,27 +9,33 @@ public struct Conversation: Sendable {
     /// A transaction that is read back command by command.
     public struct Reading: Sendable {
         private enum Form {
-            case command(Command.Reading)
-            indirect case whole(@Sendable (KvOutcome) -> RESPValue, [Int: NodeQuestion])
+            case command(CommandPlan.Formatter, RedisDatabase)
+            indirect case whole(@Sendable (CommandOutcome) -> RESPValue, [Int: NodeQuestion])
         }
 
         private let form: Form
 
         /// Most are such, and take no memory.
-        fileprivate init(of command: @escaping Command.Reading) { form = .command(command) }
-        fileprivate init(asking questions: [Int: NodeQuestion], _ whole: @escaping @Sendable (KvOutcome) -> RESPValue) {
+        fileprivate init(_ reply: @escaping CommandPlan.Formatter, in database: RedisDatabase) {
+            form = .command(reply, database)
+        }
+        fileprivate init(
+            asking questions: [Int: NodeQuestion], _ whole: @escaping @Sendable (CommandOutcome) -> RESPValue
+        ) {
             form = .whole(whole, questions)
         }
 
         /// For the node, once a transaction has been carried out: by the places in its list that their answers take.
         public var questions: [Int: NodeQuestion] { if case .whole(_, let questions) = form { questions } else { [:] } }
 
-        public func callAsFunction(_ outcome: KvOutcome) -> RESPValue { self(outcome.answers[...], time: outcome.time) }
+        public func callAsFunction(_ outcome: CommandOutcome) -> RESPValue {
+            self(outcome.answers[...], time: outcome.time)
+        }
 
-        public func callAsFunction(_ results: ArraySlice<KeyAnswer>, time: UInt64) -> RESPValue {
+        public func callAsFunction(_ results: ArraySlice<CommandResult>, time: UInt64) -> RESPValue {
             switch form {
-            case .command(let reading): reading(results, time)
-            case .whole(let reading, _): reading(KvOutcome(Array(results), time: time))
+            case .command(let reply, let database): RESPValue(reply(results, time), in: database)
+            case .whole(let reading, _): reading(CommandOutcome(Array(results), time: time))
             }
         }
     }
@@ -78,7 +84,7 @@ public struct Conversation: Sendable {
 
     private struct Queued: Sendable {
         var steps: Int
-        var reading: Command.Reading
+        var reading: Reading
     }
 
     private struct QueuedTransaction: Sendable {
@@ -91,18 +97,7 @@ public struct Conversation: Sendable {
         /// A command was refused as it came: nothing will be carried out.
         var isBroken = false
         /// Checked again at `EXEC`.
-        var permissions: Set<Permission?> = []
-    }
-
-    /// A class: a command is much to copy.
-    private final class Lookup: Sendable {
-        let word: [UInt8]
-        let command: Command
-        let permission: Permission?
-
-        init(_ word: [UInt8], _ command: Command) {
-            (self.word, self.command, permission) = (word, command, command.permission)
-        }
+        var permissions: Set<Permission> = []
     }
 
     package enum AuditEvent: Sendable { case adminCommand, denied, failedLogin }
@@ -128,13 +123,13 @@ public struct Conversation: Sendable {
     /// This command says itself whether it is answered.
     private var decidesReplies = false
     /// The last command that was looked up: mostly the next one is the same.
-    private var latest: Lookup?
+    private var latest: (word: [UInt8], command: Command)?
     /// Of the next command, if it writes.
     private var stamp: SessionStamp?
     /// This command has said it.
     private var isNumbering = false
     /// The node answers for the keys of all others too.
-    private let isProxied: Bool
+    package let isProxied: Bool
 
     public private(set) var database: RedisDatabase
     /// Set by `READONLY`.
@@ -160,7 +155,8 @@ public struct Conversation: Sendable {
     /// The same as `hear` for a `GET`, without the table lookup. Requires `takesGetsPlainly`.
     public mutating func decodeGet(_ key: [UInt8]) -> Turn {
         lastCommand = "get"
-        return .take(Transaction(get: database.storedKey(key), form: .transaction), nil, Reading(of: Command.value))
+        let transaction = Transaction(get: database.storedKey(key), form: .transaction)
+        return .take(transaction, nil, Reading(CommandPlan.firstResult, in: database))
     }
 
     /// Of what it keeps until a transaction is carried out.
@@ -192,32 +188,31 @@ public struct Conversation: Sendable {
     }
 
     private mutating func understand(_ words: [[UInt8]]) -> Turn {
-        var known: Lookup
+        var known: Command
         if let latest, latest.word == words[0] {
-            known = latest
+            known = latest.command
         } else {
-            let name = Arguments.word(words[0]).lowercased()
+            let name = words[0].lowercasedText
             // Somebody has a browser ask this port: what follows must not be taken for commands.
             if name == "post" || name == "host:" { return .end(nil) }
             guard let found = Command.all[name] else { return refuse(Self.unknown(words)) }
-            known = Lookup(words[0], found)
-            latest = known
+            (known, latest) = (found, (words[0], found))
         }
-        if !known.command.subcommands.isEmpty, words.count > 1 {
-            guard let found = known.command.subcommands[Arguments.word(words[1])] else {
+        if !known.subcommands.isEmpty, words.count > 1 {
+            guard let found = known.subcommands[words[1].uppercasedText] else {
                 return refuse(
-                    .error("ERR unknown subcommand '\(Self.text(words[1], 128))'. Try \(known.command.title) HELP."))
+                    .error("ERR unknown subcommand '\(Self.text(words[1], 128))'. Try \(known.title) HELP."))
             }
-            known = Lookup(words[1], found)
+            known = found
         }
-        lastCommand = known.command.name
-        guard known.command.takes(words.count) else {
-            guard known.command.name == "exec" else { return refuse(known.command.wrongCount) }
-            return abort(because: "wrong number of arguments for 'exec' command")
+        lastCommand = known.name
+        guard known.spec.accepts(wordCount: words.count) else {
+            guard known.name == "exec" else { return refuse(.error("ERR \(known.spec.arityError)")) }
+            return abort(because: known.spec.arityError)
         }
-        if let sentence = login.refusal(of: known.command.name, needing: known.permission) {
+        if let sentence = login.refusal(of: known.name, needing: known.permission) {
             if isKnown { auditEvent = .denied }
-            return known.command.name == "exec" ? abort(because: sentence) : refuse(.error(sentence))
+            return known.name == "exec" ? abort(because: sentence) : refuse(.error(sentence))
         }
         if version == 2, !subscriptions.isEmpty, let reply = subscriberReply(to: words) { return .say(reply) }
         if known.permission == .admin { auditEvent = .adminCommand }
@@ -226,60 +221,20 @@ public struct Conversation: Sendable {
         guard words.allSatisfy({ $0.count <= Limits.valueBytesMax }) else {
             return refuse(.error("ERR \(CommandDecoder.valueTooLarge)"))
         }
-        let request: Command.Request
-        do throws(CommandError) {
-            seed &+= 1
-            request = try known.command.parse(words, in: database, scripts: scripts, seed: seed)
-        } catch {
-            // As Redis does: what is wrong with a queued command is said when it would be carried out.
-            return transaction == nil ? .say(.error(error.text)) : queue(.error(error.text))
-        }
-        if case .turn(let turn) = request {
-            guard transaction == nil || turn.isTakenInTransaction else {
-                switch turn {
-                case .followerReads(let isAllowed):
-                    allowsFollowerReads = isAllowed
-                    return queue(.ok)
-                case .clientID: return queue(.integer(id))
-                case .name: return queue(self.name.isEmpty ? .null : .bytes(self.name))
-                default: return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
-                }
-            }
-            return take(turn)
-        }
-        if transaction != nil {
-            switch request {
-            case .say(let answer): return queue(answer)
-            case .ask(let question):
-                guard !question.goesThroughKeys else {
-                    return refuse(.error("ERR \(known.command.title) is not allowed in a transaction"))
-                }
-                if case .publish(let publication) = question {
-                    if let denial = publication.refusal(by: login.rights) { return refuse(denial) }
-                    transaction?.publications += 1
-                }
-                return queue([], keeping: words.reduce(0) { $0 + $1.count + 16 }, asking: question) { _, _ in .null }
-            case .take(let steps, let isAllOrNothing, let reading):
-                guard Transaction(steps).isInOneSlot else { return refuse(Self.crossSlot) }
-                if let denial = keyDenial(Transaction(steps)) { return refuse(denial) }
-                return queue(isAllOrNothing ? Self.checkingFirst(steps) : steps, reading)
-            case .turn: break
-            }
-        }
+        seed &+= 1
+        let request = known.parse(words, in: database, scripts: scripts, seed: seed)
+        if transaction != nil { return queue(request, of: known, words) }
         switch request {
         case .say(let answer): return .say(answer)
         case .ask(let question): return .ask(question)
-        case .turn: return .silence
-        case .take(let steps, let isAllOrNothing, let reading):
-            let answer = Reading(of: reading)
-            let transaction: Transaction = Transaction(steps, isAllOrNothing: isAllOrNothing)
-            guard transaction.isInOneSlot else {
-                guard isProxied, known.command.mayScatter else { return .say(Self.crossSlot) }
-                guard stamp == nil else { return .say(.error("ERR the keys of a numbered write must be in one slot")) }
-                if let denial = keyDenial(transaction) { return .say(denial) }
-                return Self.scatter(steps, answer)
-            }
-            return take(transaction, answer)
+        case .turn(let turn): return take(turn)
+        case .execute(let plan):
+            let reading = Reading(plan.reply, in: database)
+            let transaction = Transaction(plan.commands, isAllOrNothing: plan.isAllOrNothing)
+            if transaction.isInOneSlot { return take(transaction, reading) }
+            guard isProxied, known.spec.flags.contains(.scatters) else { return .say(Self.crossSlot) }
+            guard stamp == nil else { return .say(.error("ERR the keys of a numbered write must be in one slot")) }
+            return keyDenial(transaction).map { .say($0) } ?? Self.scatter(plan.commands, reading)
         }
     }
 
@@ -354,7 +309,7 @@ public struct Conversation: Sendable {
             allowsFollowerReads = false
             if database.isStandalone { database = RedisDatabase.standalone[0] }
             return .say(.text("RESET"))
-        case .hello(let words): return hello(words)
+        case .hello(let options): return hello(options)
         case .authenticate(let user, let given): return authenticate(user, given)
         case .select(let selected):
             database = selected
@@ -385,7 +340,7 @@ public struct Conversation: Sendable {
             return replies == .on ? .say(.ok) : .silence
         case .kill(let filter):
             if let user = filter.user, !login.hasUser(user) {
-                return .say(.error(CommandError("ERR No such user '\(user)'").text))
+                return .say(RESPValue(ReplyError("ERR No such user '\(user)'")))
             }
             return .kill(filter)
         case .multi:
@@ -432,37 +387,17 @@ public struct Conversation: Sendable {
         }
     }
 
-    private mutating func hello(_ words: [[UInt8]]) -> Turn {
-        var arguments = Arguments([[]] + words)
-        do throws(CommandError) {
-            var wanted = Int64(version)
-            if !arguments.isAtEnd {
-                wanted = try arguments.integer(
-                    or: CommandError("ERR Protocol version is not an integer or out of range"))
-                guard (2...3).contains(wanted) else { throw CommandError("NOPROTO unsupported protocol version") }
-            }
-            var given: (user: [UInt8], password: [UInt8])?
-            var called: [UInt8]?
-            while !arguments.isAtEnd {
-                let option = try arguments.text()
-                switch (option.uppercased(), arguments.left) {
-                case ("AUTH", 2...): given = (try arguments.next(), try arguments.next())
-                case ("SETNAME", 1...): called = try Command.name(try arguments.next())
-                default: throw CommandError("ERR Syntax error in HELLO option '\(option)'")
-                }
-            }
-            guard isKnown || given != nil else {
-                throw CommandError(
+    private mutating func hello(_ options: ConnectionTurn.Hello) -> Turn {
+        guard isKnown || options.login != nil else {
+            return .say(
+                .error(
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
                         + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version "
-                        + "at the same time")
-            }
-            pendingHello = (Int(wanted), called)
-            guard let given else { return .say(greet()) }
-            return authenticate(given.user, given.password)
-        } catch {
-            return .say(.error(error.text))
+                        + "at the same time"))
         }
+        pendingHello = (options.version ?? version, options.name)
+        guard let (user, password) = options.login else { return .say(greet()) }
+        return authenticate(user, password)
     }
 
     /// Completes a pending `HELLO`, or returns the reply to `AUTH`.
@@ -482,23 +417,40 @@ public struct Conversation: Sendable {
 
     // MARK: - Transactions
 
-    /// Writes of which all come about or none, among other steps that are taken either way.
-    static func checkingFirst(_ steps: [any KeyCommand]) -> [any KeyCommand] {
-        steps.enumerated().map { place, step in
-            let condition: KeyCondition = (step as? SetString)?.condition ?? .always
-            return CheckKey(step.key, condition, orSkip: 2 * steps.count - place - 1)
-        } + steps
+    /// Handles a command after `MULTI`. As in Redis, an invalid argument is reported by `EXEC`.
+    private mutating func queue(_ request: Command.Request, of command: Command, _ words: [[UInt8]]) -> Turn {
+        switch request {
+        case .say(let answer): return queue(answer)
+        case .execute(let plan):
+            let own = Transaction(plan.commands)
+            if let error = own.isInOneSlot ? keyDenial(own) : Self.crossSlot { return refuse(error) }
+            return queue(plan.nestedCommands, Reading(plan.reply, in: database))
+        case .ask(let question) where !question.goesThroughKeys:
+            if case .publish(let publication) = question {
+                if let denial = publication.refusal(by: login.rights) { return refuse(denial) }
+                transaction?.publications += 1
+            }
+            let bytes = words.reduce(0) { $0 + $1.count + 16 }
+            return queue([], keeping: bytes, asking: question, Reading(asking: [:]) { _ in .null })
+        case .turn(let turn) where turn.isTakenInTransaction: return take(turn)
+        case .turn(.followerReads(let isAllowed)):
+            allowsFollowerReads = isAllowed
+            return queue(.ok)
+        case .turn(.clientID): return queue(.integer(id))
+        case .turn(.name): return queue(name.isEmpty ? .null : .bytes(name))
+        case .ask, .turn: return refuse(.error("ERR \(command.title) is not allowed in a transaction"))
+        }
     }
 
     /// What is known already.
     private mutating func queue(_ answer: RESPValue) -> Turn {
-        queue([], keeping: answer.payloadBytes) { _, _ in answer }
+        queue([], keeping: answer.payloadBytes, Reading(asking: [:]) { _ in answer })
     }
 
     /// - Parameter bytes: that `reading` keeps.
     private mutating func queue(
         _ steps: [any KeyCommand], keeping bytes: Int = 0, asking question: NodeQuestion? = nil,
-        _ reading: @escaping Command.Reading
+        _ reading: Reading
     ) -> Turn {
         guard var open = transaction else { return .silence }
         // The only one who has its steps.
@@ -537,11 +489,11 @@ public struct Conversation: Sendable {
                 commands.map { command in
                     let end = min(place + command.steps, outcome.answers.count)
                     defer { place = end }
-                    return command.reading(outcome.answers[place..<end], outcome.time)
+                    return command.reading(outcome.answers[place..<end], time: outcome.time)
                 })
         }
         guard let first = open.steps.first ?? guards.first.map({ GetString($0.key) }) else {
-            return open.questions.isEmpty ? .say(reading(KvOutcome([], time: 0))) : .complete(reading)
+            return open.questions.isEmpty ? .say(reading(CommandOutcome([], time: 0))) : .complete(reading)
         }
         let whole: Transaction = Transaction(open.steps.isEmpty ? [first] : open.steps, guards: guards)
         guard whole.isInOneSlot else { return .say(Self.crossSlot) }
@@ -553,7 +505,7 @@ public struct Conversation: Sendable {
     /// What the keys of `Turn.watch` have.
     ///
     /// - Returns: what the client hears. Beyond a bound nothing is watched.
-    public mutating func watches(_ transaction: Transaction, _ outcome: KvOutcome) -> RESPValue {
+    public mutating func watches(_ transaction: Transaction, _ outcome: CommandOutcome) -> RESPValue {
         var known = Set(guards.map(\.key))
         for (step, answer) in zip(transaction.commands, outcome.answers) {
             // What was watched before counts from then on.

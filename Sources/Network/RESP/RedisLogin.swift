@@ -52,12 +52,12 @@ package struct RedisLogin: Sendable {
     }
 
     /// The error for a command that this connection may not run.
-    func refusal(of command: @autoclosure () -> String, needing permission: Permission?) -> String? {
+    func refusal(of command: @autoclosure () -> String, needing permission: Permission) -> String? {
         if permission == .anyone { return nil }
         guard let rights else {
             return authorizer.isConfirmed ? "NOAUTH Authentication required." : "LOADING \(Authorizer.unconfirmed)"
         }
-        if let permission, rights.has(permission) { return nil }
+        if rights.has(permission) { return nil }
         return "NOPERM this user has no permissions to run the '\(command())' command"
     }
 

@@ -1,4 +1,4 @@
-internal import FlotillaDataModel
+public import FlotillaDataModel
 public import Keyspace
 
 /// A command with keys of several slots, whose parts are asked for wave by wave: how long their answers are is known once the
@@ -12,11 +12,11 @@ public struct Scatter: Sendable {
         case ask(Range<Int>)
         case wait
         /// The answers of all parts in the places that they name. None is under way any more.
-        case done(Result<KvOutcome, KvError>)
+        case done(Result<CommandOutcome, KvError>)
     }
 
     public let parts: [Conversation.Part]
-    private var outcome: KvOutcome
+    private var outcome: CommandOutcome
     private var failure: KvError?
     private var asked = 0
     private var answered = 0
@@ -25,7 +25,7 @@ public struct Scatter: Sendable {
 
     public init(_ parts: [Conversation.Part]) {
         self.parts = parts
-        outcome = KvOutcome(Array(repeating: .absent, count: parts.reduce(0) { $0 + $1.places.count }), time: 0)
+        outcome = CommandOutcome(Array(repeating: .absent, count: parts.reduce(0) { $0 + $1.places.count }), time: 0)
     }
 
     public mutating func next() -> Step {
@@ -40,7 +40,7 @@ public struct Scatter: Sendable {
         return .ask(answered..<asked)
     }
 
-    public mutating func heard(_ result: Result<KvOutcome, KvError>, of part: Int) -> Step {
+    public mutating func heard(_ result: Result<CommandOutcome, KvError>, of part: Int) -> Step {
         answered += 1
         switch result {
         case .failure(var error):

@@ -1,12 +1,22 @@
 package import FlotillaAuth
 package import FlotillaDataModel
-package import Keyspace
+internal import Keyspace
+
+/// Runs scripts one at a time: Lua on a node, and a deterministic substitute in the simulator.
+package protocol ScriptInterpreter {
+    /// Executes a `redis.call`. An error that it throws ends the script, and `run` rethrows it.
+    typealias Host = ([[UInt8]]) throws -> RESPValue
+
+    /// Returns the error reply if the source does not compile.
+    func check(_ source: [UInt8]) -> Reply?
+    /// Throws a `CommandRefusal` if the script exceeds a limit.
+    func run(_ call: ScriptCall, host: @escaping Host) throws -> Reply
+}
 
 /// Decodes, authorizes and executes the commands that one script issues.
 package final class ScriptSession {
     private static let notAllowed: RESPValue = .error("ERR This Redis command is not allowed from script")
     private static let readOnly: RESPValue = .error("ERR Write commands are not allowed from read-only scripts.")
-    private static let expiryCommands: [String] = ["ttl", "pttl", "expiretime", "pexpiretime"]
 
     private let call: ScriptCall
     private let recorder: ScriptRecorder
@@ -30,24 +40,19 @@ package final class ScriptSession {
     package func finish(_ reply: Reply) -> Reply { messages.isEmpty ? reply : .list(.withMessages, [reply] + messages) }
 
     package func execute(_ words: [[UInt8]]) throws -> RESPValue {
-        var found: Command? = Command.all[Arguments.lowercased(words[0])]
-        if found?.subcommands.isEmpty == false, words.count > 1 { found = found?.subcommands[Arguments.word(words[1])] }
+        var found: Command? = Command.all[words[0].lowercasedText]
+        if found?.subcommands.isEmpty == false, words.count > 1 { found = found?.subcommands[words[1].uppercasedText] }
         guard let command = found else { return .error("ERR Unknown Redis command called from script") }
-        guard command.takes(words.count) else {
+        guard command.spec.accepts(wordCount: words.count) else {
             return .error("ERR Wrong number of args calling Redis command from script")
         }
         guard command.group != "scripting", command.permission == .authenticated else { return Self.notAllowed }
         seed &+= 1
-        let request: Command.Request
-        do throws(CommandError) { request = try command.parse(words, in: database, seed: seed) } catch {
-            return .error(error.text)
-        }
-        switch request {
+        switch command.parse(words, in: database, scripts: nil, seed: seed) {
         case .say(let reply): return reply
-        case .take(let steps, let isAllOrNothing, let reading):
+        case .execute(let plan):
             return try execute(
-                isAllOrNothing ? Conversation.checkingFirst(steps) : steps,
-                revealsExpiry: Self.expiryCommands.contains(command.name), reading)
+                plan.nestedCommands, revealsExpiry: command.spec.flags.contains(.revealsExpiry), plan.reply)
         case .ask(.time):
             return .array([.string("\(recorder.now / 1_000)"), .string("\(recorder.now % 1_000 * 1_000)")])
         case .ask(.keys(let pattern)): return try keys(matching: Glob(pattern))
@@ -57,7 +62,7 @@ package final class ScriptSession {
         }
     }
 
-    private func execute(_ commands: [any KeyCommand], revealsExpiry: Bool, _ reading: Command.Reading) throws
+    private func execute(_ commands: [any KeyCommand], revealsExpiry: Bool, _ reply: CommandPlan.Formatter) throws
         -> RESPValue
     {
         let transaction: Transaction = Transaction(commands)
@@ -67,11 +72,11 @@ package final class ScriptSession {
         if let error = transaction.validationError { throw CommandRefusal(message: error) }
         if let denial = rights.refusal(of: transaction) { return .refusal(denial, slot: 0, other: nil) }
         if call.isReadOnly, !transaction.writtenKeys.isEmpty { return Self.readOnly }
-        let results: [KeyAnswer] = try recorder.execute(commands, revealsExpiry: revealsExpiry)
+        let results: [CommandResult] = try recorder.execute(commands, revealsExpiry: revealsExpiry)
         guard revealsExpiry, let expiry = results.first?.header?.expiry,
             try recorder.storedExpiry(of: transaction.key) == expiry
-        else { return reading(results[...], recorder.now) }
-        return reading(results[...], max(recorder.now, min(reportedTime, expiry - 1)))
+        else { return RESPValue(reply(results[...], recorder.now), in: database) }
+        return RESPValue(reply(results[...], max(recorder.now, min(reportedTime, expiry - 1))), in: database)
     }
 
     private func keys(matching pattern: Glob) throws -> RESPValue {
@@ -99,10 +104,10 @@ package final class ScriptSession {
 
 extension Publication {
     /// The messages that scripts have attached to their results.
-    package static func attached(to results: ArraySlice<KeyAnswer>) -> [Publication] {
+    package static func attached(to results: ArraySlice<CommandResult>) -> [Publication] {
         var found: [Publication] = []
         for result in results {
-            guard case .pairs = result else { continue }
+            guard case .encodedReply = result else { continue }
             for case .list(_, let parts) in result.messages where parts.count == 3 {
                 found.append(
                     Publication(

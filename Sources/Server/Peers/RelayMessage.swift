@@ -1,3 +1,4 @@
+internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FoundationEssentials
 internal import Wire
@@ -6,17 +7,15 @@ internal import Wire
 enum RelayMessage: Sendable {
     case publish(Publication, sequence: UInt64)
     case listen
-    case wait(BlockedClient, waited: UInt64)
-    case cancelWait(UInt64)
-    case wake(UInt64, key: [UInt8], version: UInt64)
+    case blocking(WaitMessage)
 
     /// An upper bound on the encoded size.
     var bytes: Int {
         switch self {
         case .publish(let publication, _): publication.channel.count + publication.payload.count + 64
-        case .wait(let client, _): client.keys.reduce(64 + (client.queue?.count ?? 0)) { $0 + $1.count + 4 }
-        case .wake(_, let key, _): key.count + 64
-        case .listen, .cancelWait: 64
+        case .blocking(.wait(let client, _)): client.keys.reduce(64 + (client.queue?.count ?? 0)) { $0 + $1.count + 4 }
+        case .blocking(.wake(_, let key, _)): key.count + 64
+        case .listen, .blocking(.cancelWait): 64
         }
     }
 
@@ -28,12 +27,11 @@ enum RelayMessage: Sendable {
                 sequence: sent.sequence)
         case .listen?: self = .listen
         case .wait(let sent)?:
-            self = .wait(
-                BlockedClient(
-                    id: sent.id, keys: sent.keys.map { $0.array }, queue: sent.hasQueue ? sent.queue.array : nil),
-                waited: sent.waitedMs)
-        case .cancelWait(let id)?: self = .cancelWait(id)
-        case .wake(let sent)?: self = .wake(sent.id, key: sent.key.array, version: sent.version)
+            let client = BlockedClient(
+                id: sent.id, keys: sent.keys.map { $0.array }, queue: sent.hasQueue ? sent.queue.array : nil)
+            self = .blocking(.wait(client, waited: sent.waitedMs))
+        case .cancelWait(let id)?: self = .blocking(.cancelWait(id))
+        case .wake(let sent)?: self = .blocking(.wake(sent.id, key: sent.key.array, version: sent.version))
         case nil: return nil
         }
     }
@@ -47,13 +45,13 @@ enum RelayMessage: Sendable {
             wire.publish.payload = Data(publication.payload)
             wire.publish.sharded = publication.isSharded
         case .listen: wire.listen = true
-        case .wait(let client, let waited):
+        case .blocking(.wait(let client, let waited)):
             wire.wait.id = client.id
             wire.wait.keys = client.keys.map { Data($0) }
             wire.wait.waitedMs = waited
             if let queue = client.queue { wire.wait.queue = Data(queue) }
-        case .cancelWait(let id): wire.cancelWait = id
-        case .wake(let id, let key, let version):
+        case .blocking(.cancelWait(let id)): wire.cancelWait = id
+        case .blocking(.wake(let id, let key, let version)):
             wire.wake.id = id
             wire.wake.key = Data(key)
             wire.wake.version = version

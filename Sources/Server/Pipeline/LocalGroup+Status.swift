@@ -1,8 +1,8 @@
 internal import Engines
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Synchronization
 
 /// What a group's node says of its shards.
 extension LocalGroup {
@@ -12,7 +12,7 @@ extension LocalGroup {
     ///   - isExact: count keys and hash what the shards hold, by scanning.
     ///   - exactShards: the same for these alone.
     func complete(_ status: inout NodeStatus, isExact: Bool, exactShards: Set<ShardID>) throws {
-        status.config = newestConfig.withLock { $0 }
+        status.config = routes.number
         let snapshot = try node.engine.snapshot()
         defer { snapshot.close() }
         let reader = GroupReader(node.layout, in: snapshot)
@@ -28,7 +28,7 @@ extension LocalGroup {
                 shard: shard, state: .serving, epoch: record.epoch, reads: load.reads, writes: load.writes)
             if case .frozen = record.state {
                 row.state = .bePulling
-            } else if collecting.withLock({ $0.contains(shard) }) {
+            } else if let move = map?.row(shard)?.move, move.to == layout.gid, move.phase == .collecting {
                 row.state = .gcing
             }
             try sizer.measure(&row, sessions: record.sessions, isExact: isExact)

@@ -1,80 +1,147 @@
 internal import Engines
 internal import FlotillaDataModel
+internal import FlotillaPipeline
+internal import FlotillaRESP
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
-internal import Synchronization
 
-/// This node's replica of a shard group and its view of the shard map, as the pipeline's stages use them.
-final class LocalGroup: Sendable {
+/// Connects the request pipeline to this node's replica of a shard group.
+final class LocalGroup: GroupReplica {
     let node: Node<GroupMachine>
-    let gid: GroupID
-    let metrics: NodeMetrics
-    let fence: NodeFence
-    let integrity: ReplicaIntegrity
     let source: MoveSource
     let target: MoveTarget
-    /// The newest config that this node has heard of: tells clients to ask again.
-    let newestConfig = Mutex<UInt64>(0)
-    /// Shards that this group serves already and whose source has not removed its copy yet.
-    let collecting = Mutex<Set<ShardID>>([])
-    /// 0 until it is known.
-    private let cachedShardCount: Atomic<Int> = Atomic(0)
-    private let newestMap = Mutex<ShardMap?>(nil)
-    let logClock = LogClock()
-    let hotKeys = HotKeys()
-    let scripts: ScriptRunner = ScriptRunner()
-    let writeGate: WriteGate = WriteGate()
-    let writeObserver: WriteObserver = WriteObserver()
-    /// With `Limits.transactionAnswersMax` it bounds what they hold to 576 MiB, and usually it is next to nothing.
-    let longAnswers = AnswerGate(64, bytesMax: 64 << 20)
+    let routes: ShardRoutes = ShardRoutes()
+    let hotKeys: HotKeys = HotKeys()
+    let waitLinks: RelayLinks
+    // Copies that save the hot path a lookup in the generic `node`.
+    let layout: GroupLayout
+    private let (metrics, fence, integrity): (NodeMetrics, NodeFence, ReplicaIntegrity)
+    private let scriptThread: ScriptThread = ScriptThread()
 
     init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
-        self.node = node
-        gid = node.options.gid
-        metrics = node.metrics
-        fence = node.fence
-        integrity = node.integrity
-        self.source = source
-        self.target = target
+        (self.node, self.source, self.target) = (node, source, target)
+        (layout, metrics, fence, integrity) = (node.layout, node.metrics, node.fence, node.integrity)
+        waitLinks = node.makeRelayLinks()
     }
 
-    /// As the node last heard it.
-    var map: ShardMap? { newestMap.withLock { $0 } }
-
-    func note(_ map: ShardMap) {
-        newestMap.withLock { $0 = map }
-        newestConfig.withLock { $0 = max($0, map.number) }
-        source.hear(map)
-        // Fixed when a cluster begins.
-        if map.shardCount > 0 {
-            _ = cachedShardCount.compareExchange(expected: 0, desired: map.shardCount, ordering: .relaxed)
-        }
-        let own = map.moves.filter { $0.move.to == node.options.gid && $0.move.phase == .collecting }
-        collecting.withLock { $0 = Set(own.map(\.shard)) }
-    }
-
-    var shardCount: Int? {
-        let count: Int = cachedShardCount.load(ordering: .relaxed)
-        return count > 0 ? count : nil
-    }
-
-    /// Falls back to the stored count, which is available without the controller.
-    func shardCount(in reader: GroupReader) throws(EngineError) -> Int? {
-        if shardCount == nil, let count = try reader.shardCount() { cachedShardCount.store(count, ordering: .relaxed) }
-        return shardCount
-    }
-
-    func shard(of transaction: Transaction) -> ShardID? { shardCount.map { transaction.shard(of: $0) } }
-
-    func owner(of shard: ShardID?) -> GroupID? { shard.flatMap { shard in newestMap.withLock { $0?.row(shard)?.gid } } }
-
+    var map: ShardMap? { routes.map }
+    var address: String { node.options.address }
     var isLeader: Bool { node.host?.status.role == .leader }
+    var time: GroupTime? { node.host?.time }
+    var isShortOfSpace: Bool { node.space.isShort }
+    var knownVersion: ClusterVersion { node.knownVersion }
+    var activeVersion: ClusterVersion { (try? node.activeVersion()) ?? knownVersion }
+    var mayThrottle: Bool { source.maySlow }
 
-    /// The group has activated cluster version 3, so every node of the cluster can decode a command batch.
-    var supportsBatches: Bool { node.knownVersion.supports(.commandBatches) }
+    func notLeader() -> KvError { node.notLeader() }
+    func snapshot() throws(EngineError) -> any ReadSnapshot { try node.engine.snapshot() }
+    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool { scriptThread.run(body) }
+    func send(_ message: WaitMessage, to node: String) { waitLinks.send(.blocking(message), to: node) }
+    func whenDecided(_ shard: ShardEpoch, _ done: @escaping MoveSource.Waiter) { source.whenDecided(shard, done) }
 
-    /// Like `supportsBatches`, but it reads the stored version while the cached one may be stale.
-    var isAtVersion3: Bool { (try? node.activeVersion()) ?? .v2 >= .v3 }
+    func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping MoveSource.Write) -> Bool {
+        source.admits(bytes, to: shard, orLater: later)
+    }
+
+    func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) {
+        (node.obstacle?.sentence, source.owner(of: shard))
+    }
+
+    func fencing(of shard: ShardID?) -> KvError? {
+        fence.refusal(of: shard) ?? integrity.refusal(of: shard).map { isLeader ? $0 : notLeader() }
+    }
+
+    /// Another replica may have an intact copy, and takes over the leadership.
+    func unreadable(_ error: EngineError) -> KvError {
+        if error == .closed { return node.unavailable() }
+        node.host?.noteDamage(error)
+        guard case .corruption = error, let voters = node.host?.status.membership.voters.count, voters > 1 else {
+            return KvError(.internal, error.description)
+        }
+        return KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
+    }
+
+    // MARK: - Raft
+
+    func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline) {
+        guard let host = node.host else {
+            for request in writes + reads { pipeline.reroute(request, after: node.unavailable()) }
+            return
+        }
+        host.submit(entries, reads: clientReads(reads, pipeline)) { pipeline.applied(writes[$0], self.convert($1)) }
+    }
+
+    func submit(followerReads reads: [Request], to pipeline: RequestPipeline) {
+        guard let host = node.host else { return submit([], for: [], reads: reads, to: pipeline) }
+        host.submit(followerReads: clientReads(reads, pipeline))
+    }
+
+    func propose(
+        _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void
+    ) {
+        guard let host = node.host, let last = entries.indices.last else {
+            for index in entries.indices { done(index, .failure(node.unavailable())) }
+            return
+        }
+        if last > 0 { host.submit(entries.dropLast(), reads: []) { done($0, self.convert($1)) } }
+        host.propose(entries[last], isUrgent: isUrgent) { done(last, self.convert($0)) }
+    }
+
+    func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) {
+        guard let host = node.host else { return body(nil) }
+        host.read { if case .ready(let snapshot) = $0 { body(snapshot) } else { body(nil) } }
+    }
+
+    @inline(__always)
+    private func convert(_ result: ProposalResult<GroupReply>) -> Result<GroupReply, KvError> {
+        switch result {
+        case .applied(_, let reply): .success(reply)
+        case .notLeader: .failure(notLeader())
+        case .busy: .failure(.overloaded)
+        case .unknown: .failure(KvError(.outcomeUnknown, "leadership was lost before the write was answered"))
+        }
+    }
+
+    private func clientReads(_ reads: [Request], _ pipeline: RequestPipeline) -> [ClientRead] {
+        let read: @Sendable (Int, ReadResult) -> Bool = { [self] index, result in
+            switch result {
+            case .notLeader: pipeline.reroute(reads[index], after: notLeader())
+            case .busy: pipeline.reroute(reads[index], after: .overloaded)
+            case .failed(let error): pipeline.reroute(reads[index], after: KvError(.internal, error.description))
+            case .ready(let snapshot):
+                do throws(EngineError) { try pipeline.read(reads[index], GroupReader(layout, in: snapshot)) } catch {
+                    // The row cache lacks a row. The host calls again with an engine snapshot.
+                    if error == ClientRead.notInMemory { return false }
+                    pipeline.reroute(reads[index], after: unreadable(error))
+                }
+            }
+            return true
+        }
+        return reads.indices.map { ClientRead(at: $0, read) }
+    }
+
+    // MARK: - Metrics
+
+    func count(_ request: Request, executed: Int, error: KvError?) {
+        let now = HostClock.nanoseconds()
+        func record(_ operation: NodeMetrics.Operation, _ shard: ShardID?) {
+            let pending = NodeMetrics.Pending(operation: operation, shard: shard, start: request.start)
+            metrics.answered(pending, error, at: now)
+        }
+        func record(_ transaction: Transaction) {
+            record(NodeMetrics.Operation(transaction), routes.shard(of: transaction))
+            guard error == nil else { return }
+            hotKeys.note(isWrite: !transaction.isRead) {
+                transaction.commands[Int(now % UInt64(transaction.commands.count))].key
+            }
+        }
+        if let single = request.single { return record(single) }
+        switch request.operation {
+        case .execute(let batch): for index in 0..<executed { record(batch[index]) }
+        case .scan: record(.scan, request.shard)
+        case .listSessions, .closeSession, .clear: break
+        }
+    }
 }

@@ -1,20 +1,16 @@
 internal import FlotillaDataModel
+internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
 
-/// Receives publications on any thread, without blocking.
-protocol Subscriber: AnyObject, Sendable {
-    func deliver(_ publication: Publication, for topic: Topic)
-}
-
 /// Delivers publications to this node's subscribers, and broadcasts those of its clients to all other group nodes.
 ///
 /// Subscriptions are local, so elections and migrations do not affect them.
 final class PubSubBroker: Sendable {
-    private typealias Table = [[UInt8]: [ObjectIdentifier: any Subscriber]]
+    private typealias Table = [[UInt8]: [ObjectIdentifier: Mailbox]]
 
     private static let guestLeaseMilliseconds: UInt64 = 5_000
     private static let sendersMax: Int = 65_536
@@ -31,14 +27,14 @@ final class PubSubBroker: Sendable {
 
     init(_ group: LocalGroup) {
         self.group = group
-        links = group.makeRelayLinks()
+        links = group.node.makeRelayLinks()
     }
 
     private var peers: Set<String> {
         group.mappedNodes.union(guests.withLock { Array($0.keys) }).subtracting([group.node.options.address])
     }
 
-    func set(_ subscriber: any Subscriber, isSubscribed: Bool, to topic: Topic) {
+    func set(_ subscriber: Mailbox, isSubscribed: Bool, to topic: Topic) {
         tables.withLock { tables in
             tables[topic.kind, default: [:]][topic.name, default: [:]][ObjectIdentifier(subscriber)] =
                 isSubscribed ? subscriber : nil
@@ -129,8 +125,10 @@ final class PubSubBroker: Sendable {
 
 extension LocalGroup {
     var mappedNodes: Set<String> { Set(map?.groups.values.flatMap { $0.addresses } ?? []) }
+}
 
+extension Node {
     func makeRelayLinks() -> RelayLinks {
-        RelayLinks(from: node.options.address, security: node.options.outgoing) { [node] in node.clusterID }
+        RelayLinks(from: options.address, security: options.outgoing) { self.clusterID }
     }
 }

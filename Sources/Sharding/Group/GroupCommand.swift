@@ -314,7 +314,7 @@ public enum KeyRefusal: Error, Sendable, Equatable {
 /// What the group's log answers.
 public enum GroupReply: Sendable, Equatable {
     case key(KeyReply)
-    case transacted(KvOutcome)
+    case transacted(CommandOutcome)
     /// A transaction was executed before, and what it answered was too long to be kept.
     case forgotten
     /// Up to where `clear` has deleted all keys; `nil`: to the end.

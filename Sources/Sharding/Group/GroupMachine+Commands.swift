@@ -14,7 +14,7 @@ extension GroupMachine {
         _ batch: CommandBatch, at start: Place, _ context: inout ApplyContext
     ) throws(EngineError) -> Result<SessionAnswer, KeyRefusal> {
         var cost: Int = 0
-        var outcome: KvOutcome
+        var outcome: CommandOutcome
         switch try execute(batch.first, allowsBlindWrite: batch.count > 1, cost: &cost, at: start, &context) {
         case .failure(let refusal): return .failure(refusal)
         case .success(let first): outcome = first
@@ -40,27 +40,28 @@ extension GroupMachine {
     private mutating func execute(
         _ logged: Transaction, allowsBlindWrite: Bool, cost: inout Int, at place: Place,
         _ context: inout ApplyContext
-    ) throws(EngineError) -> Result<KvOutcome, KeyRefusal> {
-        guard version >= .v3 || !logged.traits.contains(.typed) else {
-            return .failure(.invalid("collections and scripts need cluster version 3"))
+    ) throws(EngineError) -> Result<CommandOutcome, KeyRefusal> {
+        if logged.traits.contains(.typed), let error = logged.versionError(at: version) {
+            return .failure(.invalid(error.message))
         }
         if allowsBlindWrite, logged.commands.count == 1, let value = logged.commands[0].blindWrite {
 
-            return try put(logged.key, value, at: place, &context).map { _ in KvOutcome(Self.replaced, time: place.now)
+            return try put(logged.key, value, at: place, &context).map { _ in
+                CommandOutcome(Self.replaced, time: place.now)
             }
         }
         var transaction: Transaction = logged
         if plant == .ignoresGuards { transaction = Transaction(logged.commands, isAllOrNothing: logged.isAllOrNothing) }
-        if version >= .v3 {
-            guard try stayedAbsent(transaction.guards, at: place, context) else {
-                return .success(KvOutcome([], time: place.now, isCarriedOut: false))
-            }
+        if version.supports(.absenceGuards), try !stayedAbsent(transaction.guards, at: place, context) {
+            return .success(CommandOutcome([], time: place.now, isCarriedOut: false))
+        }
+        if version.supports(.timeBounds) {
             transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: place.now)
         }
         switch try AppliedRows.execute(transaction, at: place, context) {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
-            var outcome: KvOutcome = execution.outcome
+            var outcome: CommandOutcome = execution.outcome
 
             cost += outcome.answers.reduce(execution.cost) { $0 + $1.payloadBytes }
             if plant == .keepsHalf { outcome.isCarriedOut = true }

@@ -24,7 +24,7 @@ public struct GroupMachine: StateMachine {
     static let shardCountKey = Array("count".utf8)
     static let timeFloorKey = Array("time".utf8)
     /// Made once: every replica would make it for every `SET`.
-    static let replaced = [KeyAnswer.done(true)]
+    static let replaced = [CommandResult.done(true)]
 
     /// Fixed when the cluster was founded; `nil` until the group hears of its first shard.
     public private(set) var shardCount: Int?
@@ -140,7 +140,7 @@ public struct GroupMachine: StateMachine {
                 return try write(to: key, put.stamp, at: entry.index, in: &context) {
                     (machine, place, context) throws(EngineError) in
                     try machine.put(key, value, at: place, &context).map {
-                        put.isTransaction ? .transacted(KvOutcome(Self.replaced, time: place.now)) : .key($0)
+                        put.isTransaction ? .transacted(CommandOutcome(Self.replaced, time: place.now)) : .key($0)
                     }
                 }
             }

@@ -6,7 +6,7 @@ package import RaftLog
 /// Evaluates read-only commands on one snapshot.
 extension GroupReader {
     package enum Evaluation {
-        case done(KvOutcome)
+        case done(CommandOutcome)
         case refused(KeyRefusal)
         /// A key has expired by the group's clock but not by log time. The caller commits an entry and reads again.
         case needsNewerLogTime
@@ -23,7 +23,7 @@ extension GroupReader {
     package func read(_ batch: CommandBatch, shardCount: Int, mayWait: Bool, clock: () -> GroupTime?)
         throws(EngineError) -> Evaluation
     {
-        var outcome: KvOutcome = KvOutcome([], time: 0)
+        var outcome: CommandOutcome = CommandOutcome([], time: 0)
         outcome.answers.reserveCapacity(batch.count)
         var groupTime: GroupTime?? = .none
         var bytes: Int = 0
@@ -70,7 +70,7 @@ extension GroupReader {
         var nextExpiry: Milliseconds?
     }
 
-    private func read(_ transaction: Transaction, in shard: ShardID, into results: inout [KeyAnswer])
+    private func read(_ transaction: Transaction, in shard: ShardID, into results: inout [CommandResult])
         throws(EngineError) -> Result<ReadTimes, KeyRefusal>
     {
         let family: FamilyID?

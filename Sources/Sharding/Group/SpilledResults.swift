@@ -13,8 +13,8 @@ extension SessionToken {
 
 extension SessionRow {
     /// Half of the row stays free, so that large results never make the session refuse writes.
-    func keepsInline(_ outcome: KvOutcome) -> Bool {
-        let bytes: Int = outcome.answers.reduce(KvOutcome.encodedHeaderBytesMax) { $0 + $1.encodedBytesMax }
+    func keepsInline(_ outcome: CommandOutcome) -> Bool {
+        let bytes: Int = outcome.answers.reduce(CommandOutcome.encodedHeaderBytesMax) { $0 + $1.encodedBytesMax }
         return bytes <= SessionLimits.outcomeBytesMax && encoded.count + bytes <= SessionLimits.answerBytesMax / 2
     }
 }
@@ -25,7 +25,7 @@ extension GroupMachine {
     {
         var reader: ByteReader = ByteReader(
             try context.get(place.family, token.resultRow(sequence)) ?? [], place: "result")
-        guard let outcome = try? KvOutcome(from: &reader) else {
+        guard let outcome = try? CommandOutcome(from: &reader) else {
             throw .corruption(place: "a session result of shard \(place.shard)")
         }
         return .transacted(outcome)

@@ -60,7 +60,7 @@ package struct TimeBounds: Sendable, Equatable {
     }
 
     /// The prefix replaces `GroupCommand.versioned`, which it implies.
-    func prefixing(_ payload: [UInt8]) -> [UInt8] {
+    package func prefixing(_ payload: [UInt8]) -> [UInt8] {
         ByteWriter.bytes { writer in
             writer.byte(Self.tag)
             writer.varint(earliest)

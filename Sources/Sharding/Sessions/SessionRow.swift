@@ -1,12 +1,12 @@
 public import Bytes
-internal import FlotillaDataModel
+public import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
 /// What a write of a session has answered, for a retry.
 public enum SessionAnswer: Sendable, Equatable {
     case key(KeyReply)
-    indirect case transacted(KvOutcome)
+    indirect case transacted(CommandOutcome)
     /// What a transaction has answered was too long to be kept.
     case forgotten
     /// The result is in a `ShardRows.result` row.
@@ -32,7 +32,7 @@ public enum SessionAnswer: Sendable, Equatable {
             if writer.bytes.count <= longest { return self }
         }
         // One that did nothing must not be taken for one that was carried out.
-        return outcome.isCarriedOut ? .forgotten : .transacted(KvOutcome([], time: 0, isCarriedOut: false))
+        return outcome.isCarriedOut ? .forgotten : .transacted(CommandOutcome([], time: 0, isCarriedOut: false))
     }
 
     fileprivate func encode(to writer: inout ByteWriter) {
@@ -49,7 +49,7 @@ public enum SessionAnswer: Sendable, Equatable {
     fileprivate init(from reader: inout ByteReader) throws(CodingError) {
         let code = try reader.byte()
         switch code {
-        case 6: self = .transacted(try KvOutcome(from: &reader))
+        case 6: self = .transacted(try CommandOutcome(from: &reader))
         case 7: self = .forgotten
         case 8: self = .spilled
         default:

@@ -11,11 +11,7 @@ package enum VersionGate {
     package static func checkFeature(
         _ feature: String, needs required: ClusterVersion, active: ClusterVersion
     ) throws(KvError) {
-        guard active < required else { return }
-        throw KvError(
-            .failedPrecondition,
-            "\(feature) needs cluster version \(required), but version \(active) is active; upgrade every node, then "
-                + "run `flotilla upgrade finalize`")
+        if active < required { throw .needsFinalize(feature, version: required, active: active) }
     }
 
     /// Refuses a new member, a new group or the receiver of a snapshot if its build is too old.

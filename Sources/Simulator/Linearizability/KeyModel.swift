@@ -59,11 +59,6 @@ struct KeyModel {
             return (value.map { [[]: Held(value: $0)] } ?? [:], .written(reply))
         case .transact(let transaction):
             let before = present.filter { !$0.value.isOver(at: time) }
-            if let command = transaction.typedCommand {
-                var contents: Contents = before
-                let reply: Reply = CollectionModel.execute(command, on: &contents)
-                return (contents, .transacted([KeyAnswer(reply)], time: time))
-            }
             for expected in transaction.guards {
                 guard
                     expected.condition.holds(of: before[expected.key])

@@ -1,4 +1,3 @@
-internal import FlotillaDataModel
 internal import Keyspace
 
 /// Is there an order of a key's operations that explains every answer, in which whatever ended before something else began
@@ -149,8 +148,7 @@ package struct LinearizabilityChecker {
         switch call {
         case .get: "get"
         case .transact(let transaction):
-            transaction.typedCommand.map { "\($0.spec.name) \($0.arguments.map(describe).joined(separator: " "))" }
-                ?? "transaction of \(transaction.steps.count) steps"
+            "transaction of \(transaction.steps.count) steps"
                 + (transaction.guards.isEmpty ? "" : " under \(transaction.guards.count) guards")
         case .write(.put(let value)): "put \(describe(value))"
         case .write(.append(let value)): "append \(describe(value))"

@@ -95,17 +95,10 @@ struct ClusterModel {
         case (.transact(let transaction, let stamp?), .transacted(let answered)):
             return write(
                 transaction.steps, ObservedOperation.Call(transaction), ClusterHistory.Stamp(stamp), reply,
-                ObservedOperation.outcome(answered), at: answered.time, entry.index, of: gid)
+                ObservedOperation.outcome(answered.released), at: answered.time, entry.index, of: gid)
         default: break
         }
         switch (command, reply) {
-        case (.execute(let batch, let stamp?), .transacted(let answered)):
-            guard let transaction = (batch.first.commands[0] as? TypedCommand).map({ KvTransaction($0) }) else {
-                return .nothing
-            }
-            return write(
-                transaction.steps, .transact(transaction), ClusterHistory.Stamp(stamp), reply,
-                ObservedOperation.outcome(answered), at: answered.time, entry.index, of: gid)
         case (.clear(let shard, let last), .cleared(let through)):
             return clear(shard, from: last, through: through, entry.index, gid)
         case (.adopt(let shard, _), .stepped): return adopt(shard, gid)
@@ -217,7 +210,7 @@ struct ClusterModel {
         guard outcome.isCarriedOut else { return nil }
         // What one entry writes has one version.
         var own: Set<[UInt8]> = []
-        for (step, answer) in zip(steps, outcome.answers) {
+        for (step, answer) in zip(steps, outcome.released.answers) {
             guard case .value(_, _, let version) = answer else {
                 guard answer.hasChanged else { continue }
                 switch step.action {

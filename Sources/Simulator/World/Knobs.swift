@@ -85,7 +85,8 @@ struct Knobs {
         // Of callers there are 64, or 1,024.
         operationsMax = isLong ? 1 : isHot ? pick([8, 128]) : pick([1, 3, 8])
         changesMembers = !isHot && Bool.random(using: &random)
-        rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50])
+        // Collections make a shard about ten times as long.
+        rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50]) * (options.usesRedis ? 10 : 1)
         changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)
@@ -94,7 +95,7 @@ struct Knobs {
         streamQueueMax = pick([2, 1_000])
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])
         movePatience = pick([2_000, 20_000, 600_000])
-        losesData = !isHot && ahead.next() % 4 == 0
+        losesData = !isHot && ahead.next() % 4 == 0 && !options.usesRedis
         copying.movesAtOnce = [1, 2, 4][Int(ahead.next() % 3)]
         hasLaggards = !isHot && ahead.next() % 3 == 0
     }

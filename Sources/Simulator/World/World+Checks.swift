@@ -226,6 +226,7 @@ extension World {
         switch reply {
         case .group(let reply):
             let entry: Entry = try checkExpiry(entry, reply, node)
+            if try observeRedis(entry, reply, on: node) { return }
             switch model.apply(entry, reply, of: group) {
             case .nothing: return
             case .repeated: report.repeats += 1
@@ -396,7 +397,7 @@ extension World {
         for name in subjects.flatMap(names) {
             guard case .success(let found) = try reader.record(of: name, shardCount: knobs.shardCount) else { continue }
             let time = try reader.time(of: Slot.shard(of: name, shardCount: knobs.shardCount))
-            if !found.matches(model.value(of: name, at: time)) {
+            if found?.value != model.value(of: name, at: time) {
                 try violate(
                     "\(String(decoding: name, as: UTF8.self)) has another value than the writes in the log of group \(group) make"
                 )

@@ -31,7 +31,7 @@ extension World {
     var subjects: Range<Int> { 0..<knobs.keys + (options.scenario == nil ? 1 : 0) }
     private static let family = ["{t}a", "{t}b", "{t}c"].map { Array($0.utf8) }
     func names(_ subject: Int) -> [[UInt8]] {
-        subject < knobs.keys ? [Self.key(subject)] : options.usesCollections ? Self.collectionKeys : Self.family
+        subject < knobs.keys ? [Self.key(subject)] : Self.family
     }
 
     /// Some keys end, and are only touched by transactions, which say by which time they go.
@@ -101,15 +101,15 @@ extension World {
         queue.schedule(.client(number, life: life), at: now + delay(knobs.clientPace))
         if !isCalm, chance(1), chance(30) { return try crash(client) }
         if chance(2) { try closeSessions(client) }
-        if options.scenario == nil, chance(1) { flush() }
+        if options.scenario == nil, !options.usesRedis, chance(1) { flush() }
         guard client.operations.count < knobs.operationsMax else { return }
-        let key = options.usesCollections && chance(60) ? knobs.keys : Int.random(in: subjects, using: &random)
+        let key = Int.random(in: subjects, using: &random)
         let id = history.operations.count
         let value = Array("<\(id)>".utf8)
         let long = value + [UInt8](repeating: UInt8(ascii: "."), count: knobs.padding)
         let operation: ObservedOperation.Call
         switch key >= knobs.keys ? 101 : ends(key) ? 100 : UInt64.random(in: 0..<100, using: &random) {
-        case 101: operation = .transact(options.usesCollections ? collectionCommand(id) : stepsOnFamily(value, client))
+        case 101: operation = .transact(stepsOnFamily(value, client))
         case 100: operation = .steps(stepsOnKeyThatEnds(value))
         case 0..<40: operation = .get
         case 40..<58: operation = .write(.put(value: long))
@@ -220,7 +220,7 @@ extension World {
         client.operations[id] = WorldClient.Operation(kind: kind, call: call)
     }
 
-    private mutating func proceed(_ id: Int, _ client: WorldClient) throws {
+    mutating func proceed(_ id: Int, _ client: WorldClient) throws {
         try advance(id, client) { [time = self.time, wall = wall(of: client)] call, state in
             call.begin(&state, now: time, wall: wall)
         }
@@ -264,8 +264,12 @@ extension World {
             client.operations[id] = operation
             schedule(id, operation, client, at: until)
             return
-        case .done(let result): try finish(id, operation, result, client)
-        case .failed(let failure): try finish(id, failure, client)
+        case .done(let result):
+            if case .forward(_, let done) = operation.kind { return done(result) }
+            try finish(id, operation, result, client)
+        case .failed(let failure):
+            if case .forward(_, let done) = operation.kind { return done(.failed(KvError(failure))) }
+            try finish(id, failure, client)
         }
     }
 
@@ -282,6 +286,10 @@ extension World {
     ) throws {
         let asked: KvRequest.Operation
         switch operation.kind {
+        case .forward(let request, _):
+            return try send(
+                operation.call.request(ask, request.attempt(in: ask.stamp)), to: ask.address, ask.patience,
+                for: WorldClient.Waiter(operation: id, attempt: operation.attempt), client)
         case .get(let key): asked = .get(key: key)
         case .close(let shard, let token): asked = .closeSession(shard, token: token)
         case .write, .transact:
@@ -295,13 +303,14 @@ extension World {
             switch operation.kind {
             case .write(let key, let write): asked = .write(key: key, write, stamp)
             case .transact(let transaction): asked = .transact(transaction, stamp)
-            case .get, .close: return
+            case .get, .close, .forward: return
             }
         }
         note(at: client.name, "#\(id) asks \(ask.address)")
         var request: KvRequest = KvRequest(
             id: 0, config: ask.config, cluster: options.plant == .clusterUnsaid ? 0 : ask.cluster, asked)
         request.followerRead = ask.isFollowerRead
+        request.forward = options.usesRedis && id % 4 == 1
         try send(
             request,
             to: ask.address, ask.patience,
@@ -371,11 +380,6 @@ extension World {
                 }
             }
             try end(id, .transacted(answers, time: time, isCarriedOut: isCarriedOut))
-            if case .transact(let transaction) = operation.kind, let command = transaction.typedCommand,
-                let answer = answers.first
-            {
-                try collectionCommandEnded(command, answer, client)
-            }
         case .page, .sessions, .failed: try violate("operation #\(id) has the answer of another one")
         }
     }

@@ -19,6 +19,7 @@ extension World {
         switch request.body {
         case .keys(let asked):
             guard !isController else { return }
+            if handleInPipeline(request, asked) { return }
             let own = ShardMap.mark(ofCluster: nodes[node].directory.cluster)
             if asked.cluster != 0, own != 0, asked.cluster != own { return refuse(request, Self.anotherCluster) }
             if let error = Self.invalid(asked.operation) { return refuse(request, error) }
@@ -31,10 +32,12 @@ extension World {
                     options.plant == .followerReads
                     || (options.plant == .unconfirmedReads && shell.driver.core.isLeader)
                 if isHasty { return try answerRead(request, shell, node) }
-                let isFinalized: Bool = (shell as? SimulatedReplica<GroupMachine>)?.machine.version ?? .v2 >= .v3
+                let isFinalized: Bool =
+                    (shell as? SimulatedReplica<GroupMachine>)?.machine.version.supports(.followerReads) == true
                 wait(request, asked.followerRead && isFinalized ? .followerRead : .read, on: node)
             case .write, .transact:
-                switch nodes[node].desks.admit(request, of: asked.payloadBytes, to: shard(of: request), now: now) {
+                let resume: ThrottledWrite = { if $1 { $0.write(request, on: node) } else { $0.refuseSlowed(request) } }
+                switch nodes[node].desks.admit(resume, of: asked.payloadBytes, to: shard(of: request), now: now) {
                 case .taken: write(request, on: node)
                 case .waits:
                     if !nodes[node].desks.source.brake.slows(shard(of: request)) { report.curbed += 1 }
@@ -82,18 +85,21 @@ extension World {
     private static let anotherCluster = KvError(
         .unavailable, "this node belongs to another cluster; check the endpoints")
 
-    private enum Ask {
+    /// Receives whether the write was admitted.
+    typealias ThrottledWrite = @Sendable (inout World, Bool) -> Void
+    typealias FateWaiter = @Sendable (inout World, MoveFate) -> Void
+
+    enum Ask {
         case read, followerRead
         case propose([UInt8])
     }
 
     private mutating func wait(_ request: Request, _ ask: Ask, on node: Int) {
-        wait(.request(request), ask, on: node)
+        wait(.request(request), ask, on: node, isClient: true)
     }
 
-    private mutating func wait(_ waiter: WorldNode.Waiter, _ ask: Ask, on node: Int) {
-        var isUrgent = options.plant != .ownCommandsWait
-        if case .request = waiter { isUrgent = false }
+    mutating func wait(_ waiter: WorldNode.Waiter, _ ask: Ask, on node: Int, isClient: Bool = false) {
+        let isUrgent = !isClient && options.plant != .ownCommandsWait
         let token = takeNumber()
         nodes[node].waiters[token] = waiter
         switch ask {
@@ -152,14 +158,7 @@ extension World {
     mutating func refuse(_ token: UInt64, isBusy: Bool, _ node: Int) throws {
         guard let waiter = nodes[node].waiters.removeValue(forKey: token) else { return }
         let busy = KvError(.busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)
-        try fail(waiter, isBusy ? busy : notLeader(node))
-    }
-
-    private func notLeader(_ node: Int) -> KvError {
-        guard let core = nodes[node].shell?.driver.core, let leader = core.leader, leader != core.id,
-            let address = core.membership[leader]?.address
-        else { return KvError(.noLeader, "the group has no leader") }
-        return KvError(.notLeader, "\(address) leads", leader: address)
+        try fail(waiter, isBusy ? busy : nodes[node].notLeader)
     }
 
     mutating func outcomeUnknown(_ token: UInt64, _ node: Int) throws {
@@ -180,7 +179,8 @@ extension World {
 
     private mutating func answered(_ request: Request, _ answer: MachineReply, _ node: Int) {
         switch answer {
-        case .group(.transacted(let outcome)): reply(.keys(KvResponse(id: 0, .transacted(outcome))), to: request)
+        case .group(.transacted(let outcome)):
+            reply(.keys(KvResponse(id: 0, .transacted(outcome.released))), to: request)
         case .group(.key(let written)): reply(.keys(KvResponse(id: 0, .written(written))), to: request)
         case .group(.stepped), .group(.cleared): reply(.keys(KvResponse(id: 0, .written(.put))), to: request)
         case .group(.forgotten): refuse(request, KvError(.answerForgotten, "it was executed"))
@@ -198,7 +198,9 @@ extension World {
         case .write(let key, let operation, let stamp):
             wait(request, .propose(GroupCommand.write(key: key, operation, stamp).proposal), on: node)
         case .transact(let transaction, let stamp):
-            wait(request, .propose(GroupCommand.execute(transaction.batch, stamp).proposal), on: node)
+            wait(
+                request, .propose(GroupCommand.execute(CommandBatch(Transaction(transaction)), stamp).proposal),
+                on: node)
         case .get, .scan, .closeSession, .listSessions: return
         }
     }
@@ -213,12 +215,12 @@ extension World {
     /// Those whose turn it is to write into a shard that is copied.
     mutating func giveTurns(_ node: Int, alarm: Milliseconds? = nil) {
         let turn = nodes[node].desks.giveTurns(now: now, alarm: alarm)
-        for request in turn.taken { write(request, on: node) }
-        for request in turn.late { refuseSlowed(request) }
+        for resume in turn.taken { resume(&self, true) }
+        for resume in turn.late { resume(&self, false) }
         setAlarmForBraked(node)
     }
 
-    private mutating func setAlarmForBraked(_ node: Int) {
+    mutating func setAlarmForBraked(_ node: Int) {
         let brake = nodes[node].desks.source.brake
         guard let next = nodes[node].desks.braked.nextAlarm(brake, now: now) else { return }
         after(next - now, on: node) { $0.giveTurns(node, alarm: next) }
@@ -227,32 +229,36 @@ extension World {
     /// Refuses, unless it is worth waiting for the end of a move.
     private mutating func refuse(_ request: Request, _ refusal: KeyRefusal, _ node: Int) {
         guard case .frozen(let shard) = refusal else { return refuse(request, error(refusal, node)) }
+        whenDecided(shard, on: node) { $0.refuse(request, $0.error($1, of: shard.shard, node)) }
+    }
+
+    mutating func whenDecided(_ shard: ShardEpoch, on node: Int, _ waiter: @escaping FateWaiter) {
         let alarm = nodes[node].desks.handOvers.wakeAt
-        if let fate = nodes[node].desks.handOvers.asked(for: shard, request, now: now) {
-            return refuse(request, error(fate, of: shard.shard, node))
+        if let fate = nodes[node].desks.handOvers.asked(for: shard, waiter, now: now) {
+            return waiter(&self, fate)
         }
         note(node, "queues requests for \(shard)")
         guard alarm == nil else { return }
-        after(HandOvers<Request>.patience, on: node) { $0.tellLateWaiters(node) }
+        after(HandOvers<FateWaiter>.patience, on: node) { $0.tellLateWaiters(node) }
     }
 
     private mutating func tellLateWaiters(_ node: Int) {
-        for request in nodes[node].desks.handOvers.time(now) {
-            refuse(request, error(.open, of: shard(of: request), node))
+        for waiter in nodes[node].desks.handOvers.time(now) {
+            waiter(&self, .open)
         }
         guard let next = nodes[node].desks.handOvers.wakeAt else { return }
         after(next - now, on: node) { $0.tellLateWaiters(node) }
     }
 
     mutating func handedOver(_ shard: ShardEpoch, _ fate: MoveFate, _ node: Int) {
-        for request in nodes[node].desks.handOvers.heard(fate, of: shard) {
-            refuse(request, error(fate, of: shard.shard, node))
+        for waiter in nodes[node].desks.handOvers.heard(fate, of: shard) {
+            waiter(&self, fate)
         }
     }
 
     mutating func handedOver(_ map: ShardMap, _ node: Int) {
-        for (requests, fate) in nodes[node].desks.handOvers.heard(map, in: nodes[node].group) {
-            for request in requests { refuse(request, error(fate, of: shard(of: request), node)) }
+        for (waiters, fate) in nodes[node].desks.handOvers.heard(map, in: nodes[node].group) {
+            for waiter in waiters { waiter(&self, fate) }
         }
     }
 
@@ -354,7 +360,7 @@ extension World {
     ) throws {
         let time: GroupTime? = nodes[node].shell?.driver.readTime(now: now)
         switch try reader.read(
-            transaction.batch, shardCount: count, mayWait: !isEnding, clock: { time })
+            CommandBatch(Transaction(transaction)), shardCount: count, mayWait: !isEnding, clock: { time })
         {
         case .refused(let refusal): refuse(request, refusal, node)
         case .needsNewerLogTime:
@@ -363,8 +369,8 @@ extension World {
             try checkRead(transaction.steps[0].key, reader, node)
             // Said where nothing ends too: who observes all of it can then tell that nothing went too early.
             outcome.time = try reader.time(of: shard(of: request))
-            try checkExpiry(of: transaction, outcome, in: shard(of: request), node)
-            reply(.keys(KvResponse(id: 0, .transacted(outcome))), to: request)
+            try checkExpiry(of: transaction, outcome.released, in: shard(of: request), node)
+            reply(.keys(KvResponse(id: 0, .transacted(outcome.released))), to: request)
         }
     }
 

@@ -99,7 +99,7 @@ extension World {
             let bounds: TimeBounds = TimeBounds(prefixOf: entry.payload) ?? TimeBounds(exactly: logTime)
             let effective: KvTransaction =
                 isFinalized ? KvTransaction(bounds.adjust(batch.first, at: outcome.time)) ?? logged : logged
-            notePromises(of: id, effective, outcome, in: shard)
+            notePromises(of: id, effective, outcome.released, in: shard)
             history.operations[id].effectiveCall = ObservedOperation.Call(effective)
             var adjusted: Entry = entry
             adjusted.payload = GroupCommand.transact(effective, session).encoded

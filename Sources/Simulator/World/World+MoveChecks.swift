@@ -25,7 +25,7 @@ extension World {
             // What has ended counts as absent, whether it has a row still or not.
             let time = try reader.time(of: shard.shard)
             let found = row.map(KeyRecord.init(row:)).flatMap { $0.end.map { $0 > time } ?? true ? $0 : nil }
-            if !found.matches(model.value(of: name, at: time)) {
+            if found?.value != model.value(of: name, at: time) {
                 try violate(
                     "\(nodes[node].name) freezes \(shard), and \(String(decoding: name, as: UTF8.self)) isn't what its writes make"
                 )

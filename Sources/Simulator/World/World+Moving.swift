@@ -62,6 +62,7 @@ extension World {
             try updateFence(node)
             nodes[node].desks.source.brake.leaving = map.leaving(nodes[node].group)
             handedOver(map, node)
+            shareMap(on: node)
         }
         for text in effects.notes { note(node, "\(text)") }
         for ask in effects.asks {

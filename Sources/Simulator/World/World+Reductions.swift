@@ -49,8 +49,9 @@ extension World.Options: RunOptions {
             healingTime = 12_000
             return true
         }
-        if scenario == "collections" {
-            usesCollections = true
+        if scenario == "redis" || scenario == "collections" {
+            usesRedis = true
+            healingTime = 12_000
             return true
         }
         guard let known = World.Scenario(rawValue: scenario) else { return false }

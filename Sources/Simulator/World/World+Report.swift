@@ -45,6 +45,7 @@ extension World {
         public var followerReads: Int = 0
         /// Blocking pops that returned an element.
         public var blockingPops: Int = 0
+        package var redis: RedisCounts = RedisCounts()
         /// Requests that found too much waiting.
         public var busy = 0
         /// Writes that were executed.
@@ -88,6 +89,7 @@ extension World {
             unknown += other.unknown
             followerReads += other.followerReads
             blockingPops += other.blockingPops
+            redis.add(other.redis)
             busy += other.busy
             executed += other.executed
             repeats += other.repeats
@@ -110,7 +112,7 @@ extension World {
                 + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
-                + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "")
+                + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
         }
     }
 }

@@ -15,7 +15,7 @@ extension World {
     /// like a cluster that is never finalized.
     var initialVersion: ClusterVersion {
         switch options.seed % (options.upgrades ? 2 : 4) {
-        case 0: options.usesCollections ? ClusterFeature.collections.version : .v2
+        case 0: .v2
         case 1: .v3
         default: .newest
         }

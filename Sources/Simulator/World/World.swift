@@ -25,8 +25,8 @@ public struct World {
         public var scenario: Scenario?
         /// Adds a rolling upgrade to the usual faults.
         public var upgrades: Bool = false
-        /// Adds collection commands and blocking pops to the usual operations.
-        public var usesCollections: Bool = false
+        /// Adds Redis clients, and runs the server's request pipeline. No fault or operator discards data.
+        public var usesRedis: Bool = false
         /// Virtual milliseconds with faults.
         public var faultyTime: UInt64 = 12_000
         /// Virtual milliseconds in which everything must have converged afterwards.
@@ -82,6 +82,7 @@ public struct World {
         case groupIsLost(GroupID)
         case `operator`
         case upgrade
+        case redis((inout World) throws -> Void)
         case heal
         case leadersAreDue
         case end
@@ -107,7 +108,8 @@ public struct World {
     /// Nodes that were asked who leads, and have not answered.
     var surveys: [UInt64: Int] = [:]
     var history = ClusterHistory()
-    var blockedPops: [BlockedPop] = []
+    var redis: RedisClients = RedisClients()
+    let outbox: Outbox = Outbox()
     /// Writes that clients have been told of, and no replica has written yet.
     var promised: [Int: ObservedOperation.Outcome] = [:]
     /// When somebody asked for an entry that deletes whatever a shard has.
@@ -143,6 +145,8 @@ public struct World {
     private var lastNumber: UInt64 = 0
 
     init(_ options: Options, trace: ((String) -> Void)?) {
+        var options = options
+        if options.usesRedis, options.seed % 5 == 0 { options.upgrades = true }
         self.options = options
         self.trace = trace
         random = SplitMix64(seed: options.seed)
@@ -160,6 +164,9 @@ public struct World {
         } catch let violation as Violation {
             world.report.violation = violation.sentence
             for node in world.nodes.indices { world.note(node, world.summary(node)) }
+            world.note(nil, "VIOLATION \(violation.sentence)")
+        } catch let violation as RedisHistory.Violation {
+            world.report.violation = violation.sentence
             world.note(nil, "VIOLATION \(violation.sentence)")
         } catch {
             world.report.violation = "unexpected error: \(error)"
@@ -217,11 +224,15 @@ public struct World {
         }
         queue.schedule(.operator, at: 1_000)
         if options.upgrades { queue.schedule(.upgrade, at: 1_500) }
+        if options.usesRedis {
+            queue.schedule(.redis { try $0.runRedisClients() }, at: 800)
+            queue.schedule(.redis { try $0.stopRedisClients() }, at: options.faultyTime + options.healingTime - 2_000)
+        }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)
         while let (time, event) = queue.next() {
-            now = time
+            (now, outbox.now) = (time, time)
             report.events += 1
             if case .end = event {
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
@@ -234,7 +245,9 @@ public struct World {
                 guard let place else { throw error }
                 try stop(place, error)
             }
+            try performEffects()
         }
+        try checkRequestsEnded()
         try checkConvergence()
         try checkScenario()
         try checkFinalized()
@@ -319,6 +332,7 @@ public struct World {
         case .targetIsLost(let shard): try loseTarget(of: shard)
         case .groupIsLost(let gid): try loseGroup(gid)
         case .operator: try operate()
+        case .redis(let step): try step(&self)
         case .upgrade: try advanceUpgrade()
         case .heal:
             try countEarlyFinalization()
@@ -340,7 +354,7 @@ public struct World {
         case .request(let request): request.to
         case .peerAnswer(let call, _), .liveness(let call): peerCalls[call]?.from
         case .streamSends, .streamAlarm, .streamBreaks, .answer, .attemptEnds, .callEnds, .client, .administrator,
-            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .upgrade, .heal, .leadersAreDue, .end:
+            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .upgrade, .redis, .heal, .leadersAreDue, .end:
             nil
         }
     }

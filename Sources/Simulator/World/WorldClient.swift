@@ -9,6 +9,7 @@ final class WorldClient {
             case write(key: [UInt8], KeyOperation)
             case transact(KvTransaction)
             case close(ShardID, token: [UInt8])
+            case forward(ForwardedRequest, (KvResponse.Result) -> Void)
         }
 
         var kind: Kind
@@ -38,8 +39,8 @@ final class WorldClient {
 
     let number: Int
     let name: String
-    let place: World.Place
-    let life: UInt64
+    var place: World.Place
+    var life: UInt64
     /// How far its clock is ahead of the true time, in milliseconds.
     var clockOffset: Int64
     var state: ClientState

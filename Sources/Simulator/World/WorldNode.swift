@@ -58,6 +58,7 @@ final class WorldNode {
     /// Of a group's node.
     var driver: MoveDriver?
     var desks = Desks()
+    var frontEnd: FrontEnd?
     /// When the driver is woken; 0: it isn't to be.
     var alarm: UInt64 = 0
     /// What the driver has seen of the replica.
@@ -89,6 +90,13 @@ final class WorldNode {
 
     var isUp: Bool { core != nil }
 
+    var notLeader: KvError {
+        guard let core = shell?.driver.core, let leader = core.leader, leader != core.id,
+            let address = core.membership[leader]?.address
+        else { return KvError(.noLeader, "the group has no leader") }
+        return KvError(.notLeader, "\(address) leads", leader: address)
+    }
+
     struct Directory {
         var cluster: [UInt8] = []
         var hasJoined = false
@@ -119,9 +127,9 @@ final class WorldNode {
     struct Desks {
         var source = SourceDesk()
         /// Whoever waits for a shard that is on its way to another group.
-        var handOvers = HandOvers<World.Request>()
+        var handOvers = HandOvers<World.FateWaiter>()
         /// Whoever writes into a shard faster than it is copied.
-        var braked = BrakedWrites<World.Request>()
+        var braked = BrakedWrites<World.ThrottledWrite>()
         var target = TargetDesk()
         var consistency: ConsistencyState = ConsistencyState()
         var exports = ExportTable()
@@ -132,12 +140,12 @@ final class WorldNode {
         var waiting: [UInt64: [PeerContinuation]] = [:]
 
         mutating func admit(
-            _ request: World.Request, of bytes: Int, to shard: ShardID, now: Milliseconds
-        ) -> BrakedWrites<World.Request>.Verdict {
+            _ request: @escaping World.ThrottledWrite, of bytes: Int, to shard: ShardID, now: Milliseconds
+        ) -> BrakedWrites<World.ThrottledWrite>.Verdict {
             braked.asked(request, of: bytes, to: shard, &source.brake, now: now)
         }
 
-        mutating func giveTurns(now: Milliseconds, alarm: Milliseconds?) -> BrakedWrites<World.Request>.Turn {
+        mutating func giveTurns(now: Milliseconds, alarm: Milliseconds?) -> BrakedWrites<World.ThrottledWrite>.Turn {
             braked.time(now, &source.brake, alarm: alarm)
         }
     }
@@ -153,6 +161,7 @@ final class WorldNode {
         for incoming in desks.incoming.values where incoming.keptFor == nil && !incoming.rows.isEmpty {
             directory.leftovers[incoming.call.order.shard] = (incoming.plan.manifests, incoming.rows)
         }
+        frontEnd.take()?.forwarder.life += 1
         mayBeFenced = true
         core = nil
         coreAlarm = 0

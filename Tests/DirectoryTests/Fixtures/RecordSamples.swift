@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -209,7 +210,7 @@ enum RecordSamples {
         for (number, reply) in replies.enumerated() { row.record(.key(reply), for: UInt64(number) * 100 + 129) }
         row.forget(below: 129)
         var transactions = SessionRow(end: 1)
-        transactions.record(.transacted(KvOutcome([.value([1], end: 2), .number(-1), .absent], time: 3)), for: 1)
+        transactions.record(.transacted(CommandOutcome([.value([1], end: 2), .number(-1), .absent], time: 3)), for: 1)
         transactions.record(.forgotten, for: 2)
         return [("every-answer", row), ("new", SessionRow(end: 1)), ("transactions", transactions)]
     }

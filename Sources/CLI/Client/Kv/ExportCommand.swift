@@ -57,12 +57,12 @@ struct ExportCommand: AsyncParsableCommand {
         var deleted: Int = 0
         for start in stride(from: 0, to: keys.count, by: Self.concurrency) {
             let window: ArraySlice<[UInt8]> = keys[start...].prefix(Self.concurrency)
-            let reads: [Task<KvOutcome, any Error>] = window.map { key in
+            let reads: [Task<CommandOutcome, any Error>] = window.map { key in
                 let page: TypedCommand = CollectionPage.command(reading: key, limit: CollectionPage.transferItems)
                 return Task { try await client.execute(Transaction([page, GetString(key)])) }
             }
             for (key, read) in zip(window, reads) {
-                let results: [KeyAnswer] = try await read.value.answers
+                let results: [CommandResult] = try await read.value.answers
                 if let page = results.first.flatMap({ CollectionPage($0) }) {
                     try await export(key, from: page, with: client)
                 } else if case .value(let value, let expiry, _)? = results.last {

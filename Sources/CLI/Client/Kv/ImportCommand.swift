@@ -107,7 +107,7 @@ struct ImportCommand: AsyncParsableCommand {
                 tasks.addTask(executorPreference: executor) {
                     for record in stride(from: lane, to: records.count, by: concurrency).flatMap({ records[$0] }) {
                         if let part = record.collection {
-                            let outcome: KvOutcome = try await client.execute(
+                            let outcome: CommandOutcome = try await client.execute(
                                 part.transaction(for: record.key, expiry: record.expiry))
                             if !outcome.isCarriedOut {
                                 let name: String = String(decoding: record.key, as: UTF8.self).debugDescription

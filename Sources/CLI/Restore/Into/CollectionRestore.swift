@@ -24,18 +24,20 @@ struct CollectionRestore: Sendable {
 
     /// Returns false if an existing key was kept, or the collection has expired.
     func run() async throws(DestinationError) -> Bool {
-        guard first.next != nil else { return try await commit([DeleteKey(key), load(first, into: key)]) }
+        guard first.next != nil else { return try await commit([KeyStep(key, .delete()), load(first, into: key)]) }
         let staging: [UInt8] = stagingKey()
         try await fill(staging)
-        let isWritten: Bool = try await commit([RenameKey(staging, to: key, replaces: true)])
-        if !isWritten { try await require(Transaction([DeleteKey(staging)], guards: [KeyGuard(staging, .present)])) }
+        let isWritten: Bool = try await commit([KeyStep(staging, .rename(to: key, replaces: true))])
+        if !isWritten {
+            try await require(Transaction([KeyStep(staging, .delete())], guards: [KeyGuard(staging, .present)]))
+        }
         return isWritten
     }
 
     private func commit(_ commands: [any KeyCommand]) async throws(DestinationError) -> Bool {
         // If the expiry has passed, the last step fails, and the key keeps its current value.
         let expiry: [any KeyCommand] = [
-            ExpireKey(key, first.expiry.map { .until($0) } ?? .endless), ExpireKey(key, .kept),
+            KeyStep(key, .limit(first.expiry.map { .until($0) } ?? .endless)), KeyStep(key, .limit(.kept)),
         ]
         return try await destination.execute(
             Transaction(
@@ -50,7 +52,7 @@ struct CollectionRestore: Sendable {
         while true {
             try await require(
                 Transaction(
-                    [load(page, into: staging), ExpireKey(staging, Self.stagingTTL)],
+                    [load(page, into: staging), KeyStep(staging, .limit(Self.stagingTTL))],
                     guards: [KeyGuard(staging, condition)]))
             guard let cursor = page.next else { return }
             do throws(EngineError) {

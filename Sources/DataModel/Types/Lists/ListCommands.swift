@@ -1,20 +1,22 @@
+internal import Keyspace
+
 enum ListCommands {
     static let all: [CommandSpec] = commands(left: true) + commands(left: false) + others
 
     private static func commands(left: Bool) -> [CommandSpec] {
         let (side, end): (String, String) = left ? ("l", "head") : ("r", "tail")
         return [
-            CommandSpec("\(side)push", -3, .add, "Adds elements at the \(end) of a list.") {
+            CommandSpec("\(side)push", -3, .v3, .add, "Adds elements at the \(end) of a list.") {
                 try push($0, left: left, creates: true)
             },
-            CommandSpec("\(side)pushx", -3, .add, "Adds elements at the \(end) of an existing list.") {
+            CommandSpec("\(side)pushx", -3, .v3, .add, "Adds elements at the \(end) of an existing list.") {
                 try push($0, left: left, creates: false)
             },
-            CommandSpec("\(side)pop", -2, .pop, "Removes and returns elements at the \(end).") {
+            CommandSpec("\(side)pop", -2, .v3, .pop, "Removes and returns elements at the \(end).") {
                 try pop($0, left: left)
             },
             CommandSpec(
-                "b\(side)pop", -3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
+                "b\(side)pop", -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
                 "Waits for an element and pops it from the \(end)."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
@@ -26,37 +28,41 @@ enum ListCommands {
     }
 
     private static let others: [CommandSpec] = [
-        CommandSpec("llen", 2, .read, "Returns the length of a list.") { .integer((try $0.open() as ListValue).count) },
-        CommandSpec("lindex", 3, .read, "Returns an element by its index.") { call in
+        CommandSpec("llen", 2, .v3, .read, "Returns the length of a list.") {
+            .integer((try $0.open() as ListValue).count)
+        },
+        CommandSpec("lindex", 3, .v3, .read, "Returns an element by its index.") { call in
             let list: ListValue = try call.open()
             return list.exists ? .optional(try list.position(try call.integer()).map(list.element)) : .null
         },
-        CommandSpec("lset", 4, .add, "Replaces an element by its index.") { call in
+        CommandSpec("lset", 4, .v3, .add, "Replaces an element by its index.") { call in
             let list: ListValue = try call.open()
             guard list.exists else { throw ReplyError.noSuchKey }
             guard let index = list.position(try call.integer()) else { throw ReplyError("ERR index out of range") }
             try list.set(try call.next(), at: index)
             return .ok
         },
-        CommandSpec("lrange", 4, .read, "Returns a range of elements.") { call in
+        CommandSpec("lrange", 4, .v3, .read, "Returns a range of elements.") { call in
             let (list, range): (ListValue, Range<Int>) = try range(call)
             return .strings(try list.load(range))
         },
-        CommandSpec("ltrim", 4, .remove, "Keeps only a range of elements.") { call in
+        CommandSpec("ltrim", 4, .v3, .remove, "Keeps only a range of elements.") { call in
             let (list, range): (ListValue, Range<Int>) = try range(call)
             try list.trim(to: range)
             return .ok
         },
-        CommandSpec("linsert", 5, .add, "Inserts an element next to another one.", insert),
-        CommandSpec("lrem", 4, .remove, "Removes occurrences of an element.", remove),
-        CommandSpec("lpos", -3, .read, "Returns the indexes of an element.", positions),
-        CommandSpec("lmove", 5, .pop, keys: .two, "Moves an element to another list.", move),
-        CommandSpec("rpoplpush", 3, .pop, keys: .two, "Moves the tail element to another list's head.", move),
-        CommandSpec("blmove", 6, .pop, keys: .two, timeout: .last, "The blocking form of LMOVE.", move),
-        CommandSpec("brpoplpush", 4, .pop, keys: .two, timeout: .last, "The blocking form of RPOPLPUSH.", move),
-        CommandSpec("lmpop", -4, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty list.", multiPop),
+        CommandSpec("linsert", 5, .v3, .add, "Inserts an element next to another one.", insert),
+        CommandSpec("lrem", 4, .v3, .remove, "Removes occurrences of an element.", remove),
+        CommandSpec("lpos", -3, .v3, .read, "Returns the indexes of an element.", positions),
+        CommandSpec("lmove", 5, .v3, .pop, keys: .two, "Moves an element to another list.", move),
+        CommandSpec("rpoplpush", 3, .v3, .pop, keys: .two, "Moves the tail element to another list's head.", move),
+        CommandSpec("blmove", 6, .v3, .pop, keys: .two, timeout: .last, "The blocking form of LMOVE.", move),
+        CommandSpec("brpoplpush", 4, .v3, .pop, keys: .two, timeout: .last, "The blocking form of RPOPLPUSH.", move),
         CommandSpec(
-            "blmpop", -5, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of LMPOP.", multiPop),
+            "lmpop", -4, .v3, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty list.", multiPop),
+        CommandSpec(
+            "blmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of LMPOP.",
+            multiPop),
     ]
 
     private static func push(_ call: Call, left: Bool, creates: Bool) throws -> Reply {
@@ -74,7 +80,7 @@ enum ListCommands {
     }
 
     private static func multiPop(_ call: Call) throws -> Reply {
-        if call.command.spec.mayBlock { try call.skipTimeout() }
+        if call.spec.mayBlock { try call.skipTimeout() }
         let (keys, left, count): ([[UInt8]], Bool, Int) = try call.multiPop("LEFT", or: "RIGHT")
         guard let list: ListValue = try call.firstExisting(keys) else { return .nullArray }
         return .array([.key(list.key), .strings(try list.pop(count, left: left))])
@@ -85,7 +91,7 @@ enum ListCommands {
         let (fromLeft, toLeft): (Bool, Bool) =
             call.remaining < 2
             ? (false, true) : (try call.choose("LEFT", or: "RIGHT"), try call.choose("LEFT", or: "RIGHT"))
-        if call.command.spec.mayBlock { try call.skipTimeout() }
+        if call.spec.mayBlock { try call.skipTimeout() }
         let source: ListValue = try call.open(keys[0])
         guard source.exists else { return .null }
         let target: ListValue = if keys[0] == keys[1] { source } else { try call.open(keys[1]) }

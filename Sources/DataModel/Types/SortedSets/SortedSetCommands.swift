@@ -1,42 +1,45 @@
+internal import Keyspace
+
 /// Commands on single members of a sorted set, and pops.
 enum SortedSetCommands {
     static let all: [CommandSpec] = members + pops(lowest: true) + pops(lowest: false)
 
     private static let members: [CommandSpec] = [
-        CommandSpec("zadd", -4, .update, "Adds members to a sorted set, or updates their scores.") {
+        CommandSpec("zadd", -4, .v3, .update, "Adds members to a sorted set, or updates their scores.") {
             try add($0, increments: false)
         },
-        CommandSpec("zincrby", 4, .update, "Adds to a member's score.") { try add($0, increments: true) },
-        CommandSpec("zrem", -3, .remove, "Removes members.") { try SortedSetValue.removeMembers($0) },
-        CommandSpec("zcard", 2, .read, "Returns the number of members.") { try SortedSetValue.length($0) },
-        CommandSpec("zscore", 3, .read, "Returns a member's score.") { try scores($0).first ?? .null },
-        CommandSpec("zmscore", -3, .read, "Returns the scores of several members.") { .array(try scores($0)) },
-        CommandSpec("zrank", 3, .read, "Returns a member's rank, from the lowest score.") {
+        CommandSpec("zincrby", 4, .v3, .update, "Adds to a member's score.") { try add($0, increments: true) },
+        CommandSpec("zrem", -3, .v3, .remove, "Removes members.") { try SortedSetValue.removeMembers($0) },
+        CommandSpec("zcard", 2, .v3, .read, "Returns the number of members.") { try SortedSetValue.length($0) },
+        CommandSpec("zscore", 3, .v3, .read, "Returns a member's score.") { try scores($0).first ?? .null },
+        CommandSpec("zmscore", -3, .v3, .read, "Returns the scores of several members.") { .array(try scores($0)) },
+        CommandSpec("zrank", 3, .v3, .read, "Returns a member's rank, from the lowest score.") {
             try rank($0, reverse: false)
         },
-        CommandSpec("zrevrank", 3, .read, "Returns a member's rank, from the highest score.") {
+        CommandSpec("zrevrank", 3, .v3, .read, "Returns a member's rank, from the highest score.") {
             try rank($0, reverse: true)
         },
-        CommandSpec("zrandmember", -2, .read, isRandom: true, "Returns random members.") {
+        CommandSpec("zrandmember", -2, .v3, .read, flags: [.random], "Returns random members.") {
             try SortedSetValue.randomMembers($0, payloadOption: "WITHSCORES")
         },
-        CommandSpec("zscan", -3, .read, "Iterates over a sorted set.") { try SortedSetValue.scan($0) },
+        CommandSpec("zscan", -3, .v3, .read, "Iterates over a sorted set.") { try SortedSetValue.scan($0) },
         CommandSpec(
-            "zmpop", -4, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty sorted set.", multiPop),
+            "zmpop", -4, .v3, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty sorted set.", multiPop),
         CommandSpec(
-            "bzmpop", -5, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of ZMPOP.", multiPop),
+            "bzmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of ZMPOP.",
+            multiPop),
     ]
 
     private static func pops(lowest: Bool) -> [CommandSpec] {
         let (name, end): (String, String) = lowest ? ("zpopmin", "lowest") : ("zpopmax", "highest")
         return [
-            CommandSpec(name, -2, .pop, "Removes and returns the members with the \(end) scores.") { call in
+            CommandSpec(name, -2, .v3, .pop, "Removes and returns the members with the \(end) scores.") { call in
                 let (key, count): ([UInt8], Int?) = (try call.next(), try call.popCount())
                 let popped: [ScoredMember] = try (call.open(key) as SortedSetValue).pop(count ?? 1, lowest: lowest)
                 return .list(count == nil ? .array : .pairs, popped.flatMap { $0.replies })
             },
             CommandSpec(
-                "b" + name, -3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
+                "b" + name, -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
                 "Waits for a member and pops the \(end) one."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
@@ -48,7 +51,7 @@ enum SortedSetCommands {
     }
 
     private static func multiPop(_ call: Call) throws -> Reply {
-        if call.command.spec.mayBlock { try call.skipTimeout() }
+        if call.spec.mayBlock { try call.skipTimeout() }
         let (keys, lowest, count): ([[UInt8]], Bool, Int) = try call.multiPop("MIN", or: "MAX")
         guard let set: SortedSetValue = try call.firstExisting(keys) else { return .nullArray }
         return .array([.key(set.key), .array(try set.pop(count, lowest: lowest).map { .array($0.replies) })])

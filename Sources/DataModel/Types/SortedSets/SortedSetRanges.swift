@@ -1,29 +1,38 @@
 internal import Bytes
+internal import Keyspace
 
 /// Commands on a range of ranks, scores or names.
 enum SortedSetRanges {
     static let all: [CommandSpec] = [
-        CommandSpec("zrange", -4, .read, "Returns a range of members.") { try range($0, nil, reverse: false) },
-        CommandSpec("zrevrange", -4, .read, "Returns a range of ranks in reverse.") {
+        CommandSpec("zrange", -4, .v3, .read, "Returns a range of members.") { try range($0, nil, reverse: false) },
+        CommandSpec("zrevrange", -4, .v3, .read, "Returns a range of ranks in reverse.") {
             try range($0, .rank, reverse: true)
         },
-        CommandSpec("zrangebyscore", -4, .read, "Returns a range of scores.") { try range($0, .score, reverse: false) },
-        CommandSpec("zrevrangebyscore", -4, .read, "Returns a range of scores in reverse.") {
+        CommandSpec("zrangebyscore", -4, .v3, .read, "Returns a range of scores.") {
+            try range($0, .score, reverse: false)
+        },
+        CommandSpec("zrevrangebyscore", -4, .v3, .read, "Returns a range of scores in reverse.") {
             try range($0, .score, reverse: true)
         },
-        CommandSpec("zrangebylex", -4, .read, "Returns a range of names.") { try range($0, .name, reverse: false) },
-        CommandSpec("zrevrangebylex", -4, .read, "Returns a range of names in reverse.") {
+        CommandSpec("zrangebylex", -4, .v3, .read, "Returns a range of names.") {
+            try range($0, .name, reverse: false)
+        },
+        CommandSpec("zrevrangebylex", -4, .v3, .read, "Returns a range of names in reverse.") {
             try range($0, .name, reverse: true)
         },
-        CommandSpec("zrangestore", -5, .store, keys: .two, "Stores a range of members.") { call in
+        CommandSpec("zrangestore", -5, .v3, .store, keys: .two, "Stores a range of members.") { call in
             let (key, query): ([UInt8], Query) = (try call.next(), try Query(call, nil, reverse: false))
             return try SortedSetValue.store(try query.load(), at: key, call)
         },
-        CommandSpec("zcount", 4, .read, "Counts a range of scores.") { try Query($0, .score, reverse: false).count() },
-        CommandSpec("zlexcount", 4, .read, "Counts a range of names.") { try Query($0, .name, reverse: false).count() },
-        CommandSpec("zremrangebyrank", 4, .remove, "Removes a range of ranks.") { try remove($0, .rank) },
-        CommandSpec("zremrangebyscore", 4, .remove, "Removes a range of scores.") { try remove($0, .score) },
-        CommandSpec("zremrangebylex", 4, .remove, "Removes a range of names.") { try remove($0, .name) },
+        CommandSpec("zcount", 4, .v3, .read, "Counts a range of scores.") {
+            try Query($0, .score, reverse: false).count()
+        },
+        CommandSpec("zlexcount", 4, .v3, .read, "Counts a range of names.") {
+            try Query($0, .name, reverse: false).count()
+        },
+        CommandSpec("zremrangebyrank", 4, .v3, .remove, "Removes a range of ranks.") { try remove($0, .rank) },
+        CommandSpec("zremrangebyscore", 4, .v3, .remove, "Removes a range of scores.") { try remove($0, .score) },
+        CommandSpec("zremrangebylex", 4, .v3, .remove, "Removes a range of names.") { try remove($0, .name) },
     ]
 
     private static func range(_ call: Call, _ unit: Query.Unit?, reverse: Bool) throws -> Reply {
@@ -66,7 +75,7 @@ private struct Query {
         var (ends, unit): ([[UInt8]], Unit?) = (try call.take(2), fixed)
         self.reverse = reverse
         while call.remaining > 0 {
-            if call.command.spec.effect == .read, call.accept("WITHSCORES") {
+            if call.spec.effect == .read, call.accept("WITHSCORES") {
                 withScores = true
             } else if call.remaining > 2, call.accept("LIMIT") {
                 (offset, limit) = (try call.integer(), try call.integer())

@@ -3,21 +3,24 @@ internal import Keyspace
 
 enum StreamCommands {
     static let all: [CommandSpec] = [
-        CommandSpec("xadd", -5, .add, "Appends an entry to a stream.", add),
-        CommandSpec("xlen", 2, .read, "Returns the number of entries.") {
+        CommandSpec("xadd", -5, .v3, .add, "Appends an entry to a stream.", add),
+        CommandSpec("xlen", 2, .v3, .read, "Returns the number of entries.") {
             .integer((try $0.open() as StreamValue).count)
         },
-        CommandSpec("xrange", -4, .read, "Returns a range of entries.") { try range($0, reverse: false) },
-        CommandSpec("xrevrange", -4, .read, "Returns a range of entries in reverse.") { try range($0, reverse: true) },
-        CommandSpec("xdel", -3, .remove, "Deletes entries.", delete),
-        CommandSpec("xtrim", -4, .remove, "Deletes the oldest entries.") { call in
+        CommandSpec("xrange", -4, .v3, .read, "Returns a range of entries.") { try range($0, reverse: false) },
+        CommandSpec("xrevrange", -4, .v3, .read, "Returns a range of entries in reverse.") {
+            try range($0, reverse: true)
+        },
+        CommandSpec("xdel", -3, .v3, .remove, "Deletes entries.", delete),
+        CommandSpec("xtrim", -4, .v3, .remove, "Deletes the oldest entries.") { call in
             let (key, options): ([UInt8], TrimOptions) = (try call.next(), try TrimOptions(call))
             guard call.remaining == 0, options.creates else { throw ReplyError.syntax }
             return .integer(try options.trim(try call.open(key)))
         },
-        CommandSpec("xsetid", -3, .add, "Sets a stream's last ID.", setID),
+        CommandSpec("xsetid", -3, .v3, .add, "Sets a stream's last ID.", setID),
         CommandSpec(
-            "xread", -4, .read, keys: StreamRead.keys, timeout: .blockOption, "Returns or waits for newer entries.",
+            "xread", -4, .v3, .read, keys: StreamRead.keys, timeout: .blockOption,
+            "Returns or waits for newer entries.",
             read),
     ]
 

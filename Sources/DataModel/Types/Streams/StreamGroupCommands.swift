@@ -1,11 +1,12 @@
 internal import Bytes
+internal import Keyspace
 
 enum StreamGroupCommands {
     private typealias Pending = StreamGroup.Pending
 
     static let all: [CommandSpec] = [
-        CommandSpec("xgroup|create", -5, .add, "Creates a consumer group.", create),
-        CommandSpec("xgroup|setid", -5, .add, "Sets a group's last delivered ID.") { call in
+        CommandSpec("xgroup|create", -5, .v3, .add, "Creates a consumer group.", create),
+        CommandSpec("xgroup|setid", -5, .v3, .add, "Sets a group's last delivered ID.") { call in
             let group: StreamGroup = try managedGroup(call)
             let text: [UInt8] = try call.next()
             group.lastDelivered = text.isKeyword("$") ? group.stream.last : try StreamID(bound: text, isUpper: false)
@@ -14,36 +15,37 @@ enum StreamGroupCommands {
             try group.save()
             return .ok
         },
-        CommandSpec("xgroup|destroy", 4, .remove, "Deletes a consumer group.") { call in
+        CommandSpec("xgroup|destroy", 4, .v3, .remove, "Deletes a consumer group.") { call in
             let stream: StreamValue = try call.open()
             guard stream.exists else { throw needsKey }
             return .flag(try StreamGroup.find(try call.next(), in: stream)?.destroy() != nil)
         },
-        CommandSpec("xgroup|createconsumer", 5, .add, "Creates a consumer.") { call in
+        CommandSpec("xgroup|createconsumer", 5, .v3, .add, "Creates a consumer.") { call in
             let (group, name): (StreamGroup, [UInt8]) = (try managedGroup(call), try call.next())
             guard try group.consumer(name) == nil else { return .integer(0) }
             try group.touch(name, at: try call.now())
             try group.save()
             return .integer(1)
         },
-        CommandSpec("xgroup|delconsumer", 5, .remove, "Deletes a consumer and its pending entries.") { call in
+        CommandSpec("xgroup|delconsumer", 5, .v3, .remove, "Deletes a consumer and its pending entries.") { call in
             let group: StreamGroup = try managedGroup(call)
             let removed: Int = try group.removeConsumer(try call.next())
             try group.save()
             return .integer(removed)
         },
         CommandSpec(
-            "xreadgroup", -7, .pop, keys: StreamRead.keys, timeout: .blockOption, "Delivers entries to a consumer.",
+            "xreadgroup", -7, .v3, .pop, keys: StreamRead.keys, timeout: .blockOption,
+            "Delivers entries to a consumer.",
             read),
-        CommandSpec("xack", -4, .remove, "Acknowledges delivered entries.") { call in
+        CommandSpec("xack", -4, .v3, .remove, "Acknowledges delivered entries.") { call in
             let stream: StreamValue = try call.open()
             guard let group = try StreamGroup.find(try call.next(), in: stream) else { return .integer(0) }
             let count: Int = try call.rest().map { try StreamID($0) }.count { try group.setPending($0, nil) }
             if count > 0 { try group.save() }
             return .integer(count)
         },
-        CommandSpec("xclaim", -6, .pop, "Transfers pending entries to a consumer.", claim),
-        CommandSpec("xautoclaim", -6, .pop, "Transfers idle pending entries to a consumer.", autoClaim),
+        CommandSpec("xclaim", -6, .v3, .pop, "Transfers pending entries to a consumer.", claim),
+        CommandSpec("xautoclaim", -6, .v3, .pop, "Transfers idle pending entries to a consumer.", autoClaim),
     ]
 
     private static let needsKey: ReplyError = ReplyError(

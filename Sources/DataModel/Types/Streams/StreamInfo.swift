@@ -1,14 +1,16 @@
+internal import Keyspace
+
 /// `XINFO` and `XPENDING`.
 enum StreamInfo {
     private typealias Fields = [(String, Reply)]
 
     static let all: [CommandSpec] = [
-        CommandSpec("xinfo|stream", -3, .read, "Describes a stream.", describe),
-        CommandSpec("xinfo|groups", 3, .read, "Lists a stream's consumer groups.") { call in
+        CommandSpec("xinfo|stream", -3, .v3, .read, "Describes a stream.", describe),
+        CommandSpec("xinfo|groups", 3, .v3, .read, "Lists a stream's consumer groups.") { call in
             .array(try StreamGroup.all(in: try existing(call)).map(summary))
         },
-        CommandSpec("xinfo|consumers", 4, .timedRead, "Lists a group's consumers.", consumers),
-        CommandSpec("xpending", -3, .timedRead, "Lists delivered entries that are not acknowledged.", pending),
+        CommandSpec("xinfo|consumers", 4, .v3, .timedRead, "Lists a group's consumers.", consumers),
+        CommandSpec("xpending", -3, .v3, .timedRead, "Lists delivered entries that are not acknowledged.", pending),
     ]
 
     private static func existing(_ call: Call) throws -> StreamValue {

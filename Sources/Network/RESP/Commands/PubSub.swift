@@ -1,3 +1,4 @@
+internal import FlotillaAuth
 internal import FlotillaDataModel
 
 extension Command {
@@ -6,48 +7,47 @@ extension Command {
     static let pubSub: [Command] =
         Topic.Kind.allCases.flatMap(subscriptionCommands) + [
             publish(.channel), publish(.shardChannel),
-            Command("pubsub", -2, [], group: "pubsub", "Inspects subscriptions.") { _ throws(CommandError) in
-                throw .syntax
-            }.with([
+            Command("pubsub", -2, .authenticated, [], group: "pubsub", "Inspects subscriptions.").with([
                 listChannels("channels", .channel), listChannels("shardchannels", .shardChannel),
                 countSubscribers("numsub", .channel), countSubscribers("shardnumsub", .shardChannel),
-                Command("pubsub|numpat", 2, flags, group: "pubsub", "Counts the subscribed patterns.") { _ in
+                Command("pubsub|numpat", 2, .monitor, flags, group: "pubsub", "Counts the subscribed patterns.") { _ in
                     .ask(.subscribers(SubscriberQuery(.pattern, pattern: Array("*".utf8))))
                 },
             ]),
         ]
 
-    /// `COMMAND` reports sharded channels as keys, because cluster clients route by them. They get no database prefix.
-    private static func routing(_ kind: Topic.Kind, last: Int) -> Keys {
-        kind == .shardChannel ? Keys(first: 1, last: last, step: 1, find: { _ in [] }) : .none
-    }
-
-    private static func checkLength(_ names: [[UInt8]]) throws(CommandError) {
+    private static func checkLength(_ names: [[UInt8]]) throws {
         guard names.allSatisfy({ $0.count <= Glob.bytesMax }) else {
-            throw CommandError("ERR a channel name or pattern has at most \(Glob.bytesMax) bytes")
+            throw ReplyError("ERR a channel name or pattern has at most \(Glob.bytesMax) bytes")
         }
     }
 
     private static func subscriptionCommands(_ kind: Topic.Kind) -> [Command] {
-        let keys: Keys = routing(kind, last: -1)
+        let keys: CommandSpec.Keys = kind == .shardChannel ? .channels(last: -1) : .none
         return [
-            Command("\(kind.prefix)subscribe", -2, keys, flags + ["noscript"], group: "pubsub", "Starts subscriptions.")
-            { words throws(CommandError) in
-                try checkLength(words.all)
-                return .turn(.subscribe(kind, words.rest()))
+            Command(
+                "\(kind.prefix)subscribe", -2, .authenticated, keys: keys, flags + ["noscript"], group: "pubsub",
+                "Starts subscriptions."
+            ) { words in
+                let names = try words.rest()
+                try checkLength(names)
+                return .turn(.subscribe(kind, names))
             },
-            Command("\(kind.prefix)unsubscribe", -1, keys, flags + ["noscript"], group: "pubsub", "Ends subscriptions.")
-            {
-                .turn(.unsubscribe(kind, $0.rest()))
+            Command(
+                "\(kind.prefix)unsubscribe", -1, .authenticated, keys: keys, flags + ["noscript"], group: "pubsub",
+                "Ends subscriptions."
+            ) {
+                .turn(.unsubscribe(kind, try $0.rest()))
             },
         ]
     }
 
     private static func publish(_ kind: Topic.Kind) -> Command {
         Command(
-            "\(kind.prefix)publish", 3, routing(kind, last: 1), flags + ["fast"], group: "pubsub",
+            "\(kind.prefix)publish", 3, .authenticated, keys: kind == .shardChannel ? .channels(last: 0) : .none,
+            flags + ["fast"], group: "pubsub",
             "Sends a message to a channel."
-        ) { words throws(CommandError) in
+        ) { words in
             let channel: [UInt8] = try words.next()
             try checkLength([channel])
             return .ask(
@@ -56,17 +56,17 @@ extension Command {
     }
 
     private static func listChannels(_ name: String, _ kind: Topic.Kind) -> Command {
-        Command("pubsub|\(name)", -2, flags, group: "pubsub", "Lists channels with subscribers.") {
-            words throws(CommandError) in
-            guard words.left < 2 else { throw .syntax }
+        Command("pubsub|\(name)", -2, .monitor, flags, group: "pubsub", "Lists channels with subscribers.") { words in
+            guard words.remaining < 2 else { throw ReplyError.syntax }
             return .ask(
-                .subscribers(SubscriberQuery(kind, pattern: words.isAtEnd ? Array("*".utf8) : try words.pattern())))
+                .subscribers(
+                    SubscriberQuery(kind, pattern: words.remaining == 0 ? Array("*".utf8) : try words.pattern())))
         }
     }
 
     private static func countSubscribers(_ name: String, _ kind: Topic.Kind) -> Command {
-        Command("pubsub|\(name)", -2, flags, group: "pubsub", "Counts the subscribers of channels.") {
-            .ask(.subscribers(SubscriberQuery(kind, names: $0.rest())))
+        Command("pubsub|\(name)", -2, .monitor, flags, group: "pubsub", "Counts the subscribers of channels.") {
+            .ask(.subscribers(SubscriberQuery(kind, names: try $0.rest())))
         }
     }
 }

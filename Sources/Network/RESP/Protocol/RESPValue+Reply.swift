@@ -1,7 +1,11 @@
 internal import FlotillaDataModel
 
 extension RESPValue {
-    static let wrongType: RESPValue = RESPValue(.wrongType, in: .keyspace)
+    /// An error may quote the client's input, so a long one is cut.
+    package init(_ error: any Error) {
+        let text = (error as? ReplyError)?.text ?? "ERR \(error)"
+        self = .error(text.utf8.count > 1_024 ? String(text.prefix(256)) + "…" : text)
+    }
 
     init(_ reply: Reply, in database: RedisDatabase) {
         switch reply {

@@ -1,3 +1,4 @@
+public import FlotillaDataModel
 internal import Keyspace
 
 extension RedisDatabase {

@@ -177,6 +177,7 @@ extension KvRequest {
     }
 
     fileprivate func write(to message: inout ByteWriter) {
+        let operation = operation
         message.field(1, id)
         switch operation {
         case .write(_, _, let stamp?), .transact(_, let stamp?):
@@ -204,7 +205,9 @@ extension KvRequest {
                 $0.field(5, scan.keysOnly)
                 $0.field(6, scan.withExpiry)
             }
-        case .transact(let transaction, _): message.optionalField(18, transaction.wire.encoded)
+        case .transact(let transaction, _):
+            guard case .batch(let bytes, _) = body else { return message.optionalField(18, transaction.wire.encoded) }
+            message.field(18, expecting: bytes.count + 5) { $0.field(4, bytes) }
         case .closeSession(let shard, _): message.field(16) { $0.field(1, UInt64(shard.rawValue)) }
         case .listSessions(let question):
             message.field(17) {

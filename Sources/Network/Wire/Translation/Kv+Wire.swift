@@ -43,6 +43,9 @@ extension KvRequest {
         case nil: return nil
         }
         self.init(id: wire.id, config: wire.config, cluster: wire.cluster, operation)
+        if case .transaction(let transaction)? = wire.op, !transaction.encodedBatch.isEmpty {
+            body = .batch(transaction.encodedBatch.array, stamp)
+        }
         forward = wire.forward
         followerRead = wire.followerRead
         onBehalfOf = wire.onBehalfOf.isEmpty ? nil : wire.onBehalfOf
@@ -92,6 +95,7 @@ extension KvRequest {
             wire.set(stamp)
         case .transact(let transaction, let stamp):
             wire.transaction = transaction.wire
+            if case .batch(let bytes, _) = body { wire.transaction.encodedBatch = Data(bytes) }
             wire.set(stamp)
         }
         return wire

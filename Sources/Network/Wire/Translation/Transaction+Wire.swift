@@ -16,13 +16,11 @@ extension KvTransaction {
             steps.append(KeyStep(one.key.array, action))
         }
         self.init(steps, isAllOrNothing: wire.allOrNothing, guards: guards)
-        encodedBatch = wire.encodedBatch.array
     }
 
     public var wire: Flotilla_V1_Transaction {
         var wire = Flotilla_V1_Transaction()
         wire.allOrNothing = isAllOrNothing
-        wire.encodedBatch = Data(encodedBatch)
         wire.guards = guards.map { one in
             var row = Flotilla_V1_KeyGuard()
             row.key = Data(one.key)

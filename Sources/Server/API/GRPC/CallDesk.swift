@@ -1,5 +1,6 @@
 internal import FlotillaAdmission
 internal import FlotillaAuth
+internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace
 internal import NIOHPACK

@@ -1,3 +1,4 @@
+package import FlotillaPipeline
 package import GRPCCore
 internal import Keyspace
 internal import Wire

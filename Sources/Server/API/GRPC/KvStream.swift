@@ -1,6 +1,7 @@
 internal import Bytes
 internal import DequeModule
 internal import FlotillaAdmission
+internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace
 internal import Synchronization

@@ -1,5 +1,6 @@
 internal import Bytes
 internal import FlotillaAdmission
+internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace
 internal import Synchronization

@@ -1,3 +1,4 @@
+internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FoundationEssentials
 internal import GRPCCore
@@ -8,7 +9,7 @@ internal import Wire
 struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
     let group: LocalGroup
     let broker: PubSubBroker
-    let waits: WaitCoordinator
+    let waits: WaitCoordinator?
 
     func deliver(request: Flotilla_V1_DeliverRequest, context: ServerContext) async throws
         -> Flotilla_V1_DeliverResponse
@@ -21,7 +22,7 @@ struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
             case .publish(let publication, let sequence)?:
                 receivers = broker.receive(publication, sequence: sequence, from: request.sender)
             case .listen?: broker.addGuest(request.senderAddress)
-            case let message?: waits.receive(message, from: request.senderAddress)
+            case .blocking(let message)?: waits?.receive(message, from: request.senderAddress)
             case nil: break
             }
             response.receivers.append(UInt32(clamping: receivers))

@@ -1,3 +1,4 @@
+internal import FlotillaPipeline
 internal import Keyspace
 internal import Wire
 

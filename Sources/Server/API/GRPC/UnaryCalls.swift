@@ -1,4 +1,5 @@
 internal import Bytes
+internal import FlotillaPipeline
 internal import Keyspace
 internal import Synchronization
 internal import Wire

@@ -1,9 +1,10 @@
 internal import FlotillaAdmission
+internal import FlotillaPipeline
 internal import Synchronization
 
 /// Bytes of answers that were read and have not left: known to those who read, before they read the next one, for this
 /// client and for all.
-final class AnswerLoad: Sendable {
+final class AnswerLoad: ReplyBudget {
     /// Whatever was expected of them: beyond this nothing more is read for the client.
     private static let bytesMax = 64 << 20
 

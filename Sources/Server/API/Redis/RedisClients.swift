@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import FlotillaRESP
 internal import Keyspace
 internal import NIOCore

@@ -13,7 +13,7 @@ final class RedisListener: Sendable {
     private let runner: Task<Void, any Error>
 
     /// Binds and begins to serve. Throws `ListenError`.
-    init(_ endpoint: Address, tls: ServerTLS?, connectionsMax: Int, desk: RedisDesk) async throws {
+    init(_ endpoint: Address, tls: ServerTLS?, connectionsMax: Int, service: RedisService) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
@@ -30,7 +30,7 @@ final class RedisListener: Sendable {
                     } else {
                         try channel.pipeline.syncOperations.addHandler(UnexpectedTLSHandler())
                     }
-                    try channel.pipeline.syncOperations.addHandler(RedisConnection(desk, gate))
+                    try channel.pipeline.syncOperations.addHandler(RedisConnection(service, gate, channel))
                 }
             }
         } catch {
@@ -38,7 +38,6 @@ final class RedisListener: Sendable {
         }
         runner = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
-        desk.listens(at: self.endpoint.port)
     }
 
     func stop() {

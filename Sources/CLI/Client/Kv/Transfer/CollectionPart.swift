@@ -62,7 +62,7 @@ struct CollectionPart: Sendable, Equatable {
         let load: TypedCommand = CollectionPage.command(adding: items, to: key, as: type)
         // The guard keeps a key that has expired meanwhile from returning without its TTL.
         if isContinuation { return Transaction([load], guards: [KeyGuard(key, .present)]) }
-        return Transaction([DeleteKey(key), load, ExpireKey(key, expiry)])
+        return Transaction([KeyStep(key, .delete()), load, KeyStep(key, .limit(expiry))])
     }
 
     /// Loads the items into an empty store in memory.

@@ -1,0 +1,54 @@
+package import Keyspace
+
+/// A request that a node sends to the owner's leader for one of its clients.
+package struct ForwardedRequest: Sendable {
+    private let body: KvRequest.Body
+    private let subject: KvCall.Subject
+    private let isRead: Bool
+    package var onBehalfOf: String?
+    package var timeout: Duration?
+    /// Checked before each attempt.
+    package var isAbandoned: (@Sendable () -> Bool)?
+
+    package init(_ body: KvRequest.Body, to subject: KvCall.Subject, isRead: Bool) {
+        (self.body, self.subject, self.isRead) = (body, subject, isRead)
+    }
+
+    /// A write without a session gets one of the node's, so that its retries execute once.
+    package func call(now: Duration, timeoutMax: Duration) -> KvCall {
+        let needsSession =
+            switch body {
+            case .operation(.write(_, _, nil)), .operation(.transact(_, nil)), .batch(_, nil): !isRead
+            default: false
+            }
+        let end = now + min(timeout ?? timeoutMax, timeoutMax)
+        var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
+        (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
+        return call
+    }
+
+    package func attempt(in session: SessionStamp?) -> KvRequest.Body {
+        switch body {
+        case .operation(.write(let key, let write, nil)): .operation(.write(key: key, write, session))
+        case .operation(.transact(let transaction, nil)): .operation(.transact(transaction, session))
+        case .batch(let bytes, nil): .batch(bytes, session)
+        default: body
+        }
+    }
+}
+
+extension KvError {
+    package init(_ error: CallFailure) {
+        let code: Code =
+            switch error.code {
+            case .invalidArgument: .invalidArgument
+            case .unavailable: .unavailable
+            case .outcomeUnknown: .outcomeUnknown
+            case .failedPrecondition: .failedPrecondition
+            case .notFound: .notFound
+            case .noSpace: .noSpace
+            case .internal: .internal
+            }
+        self.init(code, error.message)
+    }
+}

@@ -1,0 +1,23 @@
+internal import Keyspace
+
+extension CommandSpec {
+    /// Every command on keys, by Redis's command group.
+    public static let groups: [(name: String, commands: [CommandSpec])] = [
+        ("string", StringCommands.all), ("generic", KeyCommands.all + SortCommands.all),
+        ("hash", HashCommands.all), ("list", ListCommands.all), ("set", SetCommands.all),
+        ("sorted-set", SortedSetCommands.all + SortedSetRanges.all + SetAlgebra.sortedSetCommands),
+        ("stream", StreamCommands.all + StreamGroupCommands.all + StreamInfo.all), ("bitmap", BitCommands.all),
+        ("scripting", ScriptCommands.all),
+    ]
+
+    /// `KEYS` in a script. Its argument is a prefix.
+    public static let listKeys: CommandSpec = CommandSpec("keys", 2, .v3, .read, adding: .prefix, "Lists keys.") {
+        .array(try $0.rows.liveKeys(prefix: $0.command.key).map { .key($0) })
+    }
+
+    private static let byName: [String: CommandSpec] = Dictionary(
+        uniqueKeysWithValues: (groups.flatMap { $0.commands } + CollectionPage.specs + [listKeys]).map { ($0.name, $0) }
+    )
+
+    public static func named(_ name: String) -> CommandSpec? { byName[name] }
+}

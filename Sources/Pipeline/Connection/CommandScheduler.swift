@@ -1,0 +1,252 @@
+internal import FlotillaAuth
+internal import FlotillaDataModel
+package import FlotillaRESP
+internal import Keyspace
+
+/// Decides when each command of one Redis connection starts, and when the connection ends. Only one thread may use it.
+///
+///     CommandInput ─ Conversation ─┬─ CommandQueue ─ RequestPipeline ─┬─ Mailbox ─ ReplyQueue
+///                                  └─ BlockingCall, Scatter, NodeTask ┘
+///
+/// Commands take effect in order. `CommandQueue` orders key commands; every other command waits for those before it.
+package final class CommandScheduler {
+    /// No further command is decoded while the queue holds this many bytes.
+    private static let queueBytesMax: Int = 2 * CommandBatch.payloadBytesMax
+    private static let get: [UInt8] = Array("GET".utf8)
+
+    /// It must own the scheduler.
+    package unowned var delegate: (any ConnectionDelegate)?
+    package let caller: Caller
+    package var conversation: Conversation
+    package var input: CommandInput = CommandInput()
+    package var replies: ReplyQueue = ReplyQueue()
+    /// Pub/sub messages for the next write, and their charge in the `ReplyBudget`.
+    package var pushes: (encoded: [UInt8], charged: Int) = ([], 0)
+    /// No more commands start. The connection closes after the last reply.
+    package var isEnding: Bool = false
+
+    let pipeline: RequestPipeline
+    let isProxy: Bool
+    /// `nil` unless the connection is open or draining. It keeps the I/O layer alive.
+    package var mailbox: Mailbox?
+    var queue: CommandQueue
+    var blocked: (call: BlockingCall, number: Int)?
+    /// The running command must finish before the next one is decoded.
+    private var isExclusive: Bool = false
+    /// The `READONLY` state of the queued commands.
+    private var allowsFollowerReads: Bool = false
+    /// A decoded command that waits for the running ones.
+    private var parked: (turn: Conversation.Turn, isMuted: Bool)?
+    /// Of the command that was decoded last.
+    private var words: [[UInt8]] = []
+    private var decodedAt: UInt64 = 0
+    private var isInputClosed: Bool = false
+
+    package init(_ conversation: Conversation, _ pipeline: RequestPipeline, _ caller: Caller) {
+        (self.conversation, self.pipeline, self.caller) = (conversation, pipeline, caller)
+        isProxy = conversation.isProxied
+        queue = CommandQueue(isProxy: isProxy)
+    }
+
+    package var isFull: Bool { replies.isFull || queue.payloadBytes >= Self.queueBytesMax }
+    package var isFinished: Bool { isEnding && replies.count == 0 }
+    /// Further input would only be buffered.
+    package var isBackedUp: Bool {
+        parked != nil || input.backlogBytes > 0 || replies.running > 0 && isExclusive && input.isDecoderFull
+    }
+    /// It only waits for the rest of a large command.
+    package var awaitsInput: Bool { replies.count == 0 && parked == nil && input.isDecoderFull }
+
+    package var heldBytes: Int {
+        let parkedBytes = parked.map { max($0.turn.payloadBytes, words.reduce(0) { $0 + $1.count }) } ?? 0
+        return input.heldBytes + conversation.heldBytes + parkedBytes + queue.payloadBytes
+    }
+
+    // MARK: - Starting commands
+
+    /// Starts commands until one has to wait. Key commands then wait for `startRound`.
+    package func startCommands() {
+        decodedAt = pipeline.host.nanoseconds
+        conversation.login.update(pipeline.host.authorizer)
+        var count = 0
+        while !isEnding, !isFull, let (turn, isMuted) = parked.take() ?? decode() {
+            guard start(turn, isMuted) else {
+                parked = (turn, isMuted)
+                break
+            }
+            (words, count) = ([], count + 1)
+        }
+        if count > 0 { delegate?.stateChanged(commands: count) }
+    }
+
+    private func decode() -> (turn: Conversation.Turn, isMuted: Bool)? {
+        // The result of WATCH or AUTH changes the meaning of the next command.
+        guard replies.running == 0 || !isExclusive else { return nil }
+        if let key = input.nextGet(startsRun: conversation.takesGetsPlainly) {
+            words = [Self.get, key]
+            return (conversation.decodeGet(key), false)
+        }
+        do throws(ProtocolError) {
+            guard let next = try input.nextCommand(isAuthenticated: conversation.isKnown) else {
+                isEnding = isInputClosed && input.backlogBytes == 0
+                return nil
+            }
+            words = next
+            defer { if let event = conversation.auditEvent.take() { delegate?.audit(event) } }
+            return conversation.hear(next)
+        } catch {
+            if error.isRecoverable { return conversation.reject(error) }
+            end(with: .error("ERR Protocol error: \(error.message)"))
+            return nil
+        }
+    }
+
+    /// Returns false if the command has to wait for the running ones.
+    private func start(_ turn: Conversation.Turn, _ isMuted: Bool) -> Bool {
+        switch turn {
+        case .silence: break
+        case .say(let reply):
+            if !conversation.subscriptions.changed.isEmpty || conversation.login.principal != caller.principal
+                || conversation.allowsFollowerReads != allowsFollowerReads
+            {
+                // Earlier commands run as the previous user and in the previous mode. No message may overtake the
+                // confirmation of its subscription.
+                guard replies.running == 0 else { return false }
+                (allowsFollowerReads, caller.principal) = (
+                    conversation.allowsFollowerReads, conversation.login.principal
+                )
+                updateSubscriptions()
+            }
+            add(reply, isMuted)
+        case .end(let reply): end(with: isMuted ? nil : reply)
+        case .take(let transaction, let session, let reading): return start(transaction, session, reading, isMuted)
+        case _ where replies.running > 0: return false
+        case .scatter(let parts, let reading): scatter(parts, number: begin(reading, isMuted))
+        case .complete(let reading): complete(begin(reading, isMuted), slot: 0, .success(CommandOutcome([], time: 0)))
+        case .watch(let transaction):
+            let number = begin(nil, isMuted)
+            replies[number].watched = transaction
+            queue.append(transaction, session: nil, number: number)
+        case .logIn(let credentials):
+            // Keeps the password out of the slow log.
+            words = Array(words.prefix(1))
+            start(task: .logIn(credentials), isMuted)
+        case .kill(let filter): start(task: .kill(filter), isMuted)
+        case .ask(let question): start(task: .query(question), isMuted)
+        }
+        return true
+    }
+
+    private func start(
+        _ transaction: Transaction, _ session: SessionStamp?, _ reading: Conversation.Reading, _ isMuted: Bool
+    ) -> Bool {
+        guard transaction.traits.contains(.typed), conversation.lastCommand != "exec",
+            let call = BlockingCall(
+                transaction, id: conversation.seed, now: decodedAt / 1_000_000, isCancelled: isInputClosed)
+        else {
+            // A script's messages must be published before those of the next command.
+            let isExclusive = !reading.questions.isEmpty || transaction.traits.contains(.script)
+            guard replies.running == 0 || !isExclusive else { return false }
+            queue.append(transaction, session: session, number: begin(reading, isMuted, isExclusive: isExclusive))
+            return true
+        }
+        guard replies.running == 0 else { return false }
+        guard session == nil else {
+            add(.error("ERR a blocking command cannot be numbered; use its non-blocking form"), isMuted)
+            return true
+        }
+        blocked = (call, replies.nextNumber)
+        charge(transaction.payloadBytes, to: begin(reading, isMuted))
+        advanceBlocked(.timer)
+        return true
+    }
+
+    private func start(task: NodeTask, _ isMuted: Bool) {
+        if let reply = perform(task, number: replies.nextNumber) {
+            add(reply, isMuted)
+        } else {
+            _ = begin(nil, isMuted)
+        }
+    }
+
+    /// Returns the command's number.
+    private func begin(_ reading: Conversation.Reading?, _ isMuted: Bool, isExclusive: Bool = true) -> Int {
+        let pending = PendingReply(version: conversation.version, isMuted: isMuted)
+        pending.command = (conversation.lastCommand, PendingReply.Words(words), decodedAt)
+        (pending.reading, self.isExclusive) = (reading, isExclusive)
+        replies.append(pending)
+        return replies.nextNumber - 1
+    }
+
+    private func add(_ reply: RESPValue, _ isMuted: Bool) {
+        let pending = PendingReply(version: conversation.version, isMuted: isMuted)
+        pending.bytes = mailbox?.charge(reply.payloadBytes) ?? 0
+        replies.append(pending, reply: reply)
+    }
+
+    private func updateSubscriptions() {
+        guard let mailbox else { return }
+        for topic in exchange(&conversation.subscriptions.changed, with: []) {
+            delegate?.setSubscribed(conversation.subscriptions.topics.contains(topic), to: topic, mailbox)
+        }
+    }
+
+    /// Submits the next key commands. Call it only while the client reads its replies.
+    package func startRound() {
+        // A pending redirect holds back the queue.
+        guard queue.canStartRound, replies.running <= queue.count, let mailbox else { return }
+        let needsMap = queue.count > 1
+        let topology = CommandQueue.Topology(
+            map: needsMap ? pipeline.routes.map : nil, ledGroup: needsMap && isProxy ? pipeline.ledGroup : nil,
+            logsBatches: pipeline.supports(.commandBatches))
+        // After a refused WATCH, a pipelined transaction would run unguarded.
+        let isWatch = isExclusive && replies.count > 0 && replies[replies.nextNumber - 1].watched != nil
+        var submission = pipeline.newSubmission()
+        queue.startRound(in: topology) { index, next in
+            let request = Request(
+                .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
+            (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
+            return pipeline.process(request, in: &submission)
+        }
+        pipeline.submit(&submission)
+    }
+
+    // MARK: - Closing
+
+    /// Discards the remaining input, and closes the connection after this reply.
+    package func end(with reply: RESPValue?) {
+        if let reply { add(reply, false) }
+        (isEnding, input) = (true, CommandInput())
+    }
+
+    /// The client has closed its side. Received commands still run, but none waits for an element.
+    package func closeInput() {
+        isInputClosed = true
+        advanceBlocked(.cancel)
+    }
+
+    /// No reply can be written any more. From now on, call `drain` instead of `receive`.
+    package func close() {
+        end(with: nil)
+        endBlocked()
+        conversation.subscriptions.removeAll()
+        updateSubscriptions()
+        (conversation, replies, parked) = (Conversation(id: conversation.id, password: nil), ReplyQueue(), nil)
+        queue.removeWaitingReads()
+    }
+
+    /// As in Redis, decoded writes still execute after a close. A failure ends that, since no client waits for them.
+    ///
+    /// - Parameter mustFreeMemory: drops them, because the connection may have been closed for its memory.
+    package func drain(mustFreeMemory: Bool) {
+        var stops = mustFreeMemory
+        for case .result(let index, let result, let bytes) in mailbox?.take() ?? [] {
+            mailbox?.budget.remove(bytes)
+            _ = queue.finish(index, result)
+            if case .failure = result { stops = true }
+        }
+        guard stops || !queue.hasWrites else { return startRound() }
+        caller.cancel()
+        (mailbox, queue) = (nil, CommandQueue(isProxy: isProxy))
+    }
+}

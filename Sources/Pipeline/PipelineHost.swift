@@ -1,0 +1,65 @@
+package import Engines
+package import FlotillaAuth
+package import FlotillaClientCore
+package import FlotillaRESP
+package import FlotillaSharding
+package import Keyspace
+package import RaftLog
+
+/// The clocks and the network of any node. The server and the simulator implement it. No method blocks.
+package protocol PipelineHost: AnyObject, Sendable {
+    /// Monotonic.
+    var nanoseconds: UInt64 { get }
+    /// In Unix milliseconds.
+    var wallTime: UInt64 { get }
+    var authorizer: Authorizer { get }
+    var clusterID: [UInt8] { get }
+
+    /// Runs the request's `KvCall`.
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void)
+}
+
+/// A node's replica of a shard group. No method blocks. Each callback runs once, on any thread, also at a shutdown.
+package protocol GroupReplica: AnyObject, Sendable {
+    var layout: GroupLayout { get }
+    var address: String { get }
+    var isLeader: Bool { get }
+    var time: GroupTime? { get }
+    var isShortOfSpace: Bool { get }
+    /// A cached lower bound on `activeVersion`.
+    var knownVersion: ClusterVersion { get }
+    var activeVersion: ClusterVersion { get }
+
+    /// The redirect of a replaced owner or a quarantined copy.
+    func fencing(of shard: ShardID?) -> KvError?
+    func notLeader() -> KvError
+    /// Reports a storage error, and returns the error for the client.
+    func unreadable(_ error: EngineError) -> KvError
+    /// Why the group does not serve a shard, and the group that took it over, if they are known.
+    func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?)
+
+    /// Whether a migration may throttle writes.
+    var mayThrottle: Bool { get }
+    /// Returns false if the write is throttled. `later` then receives whether it was admitted.
+    func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool
+    /// Waits briefly for the end of a frozen shard's migration.
+    func whenDecided(_ shard: ShardEpoch, _ done: @escaping @Sendable (MoveFate) -> Void)
+
+    /// Starts one Raft round. Each request returns to the pipeline through `applied`, `read` or `reroute`.
+    func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline)
+    func submit(followerReads: [Request], to pipeline: RequestPipeline)
+    /// Unlike in `submit`, the last entry completes only after the local engine has its writes.
+    func propose(
+        _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void)
+    /// A linearizable view on the leader, or `nil`.
+    func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void)
+    /// The local state, which may be stale.
+    func snapshot() throws(EngineError) -> any ReadSnapshot
+
+    /// Runs `body` later, apart from Raft and the event loop, one at a time. Returns false if it cannot.
+    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool
+    /// The message may be lost.
+    func send(_ message: WaitMessage, to node: String)
+    /// Records metrics. Without an error, the first `executed` transactions of the request count.
+    func count(_ request: Request, executed: Int, error: KvError?)
+}

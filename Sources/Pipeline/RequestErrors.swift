@@ -1,0 +1,63 @@
+internal import FlotillaSharding
+package import Keyspace
+internal import RaftLog
+
+extension KvError {
+    package static let anotherCluster: KvError = KvError(
+        .unavailable, "this node belongs to another cluster; check the endpoints")
+    static let controllerHasNoKeys: KvError = KvError(
+        .unavailable, "a controller node stores no keys; use a group node, or set `forward` in the request")
+    static let diskFull: KvError = KvError(
+        .noSpace, "the leader's disk is nearly full and accepts only deletes; free disk space")
+    static let notForwardable: KvError = KvError(
+        .failedPrecondition, "this request cannot be forwarded; send it to the leader")
+    package static let overloaded: KvError = KvError(
+        .busy, "too many pending requests; retry later", retryAfterMilliseconds: 10)
+    package static let unreadResponses: KvError = KvError(
+        .busy, "too many unread responses for this client", retryAfterMilliseconds: 20)
+    package static let dropped: KvError = KvError(
+        .unavailable, "the request was cancelled or its deadline passed; it was not executed")
+    package static let unexpectedResult: KvError = KvError(.internal, "the request produced an unexpected result type")
+
+    static func throttled(_ shard: ShardID) -> KvError {
+        KvError(
+            .busy, "shard \(shard) is migrating and is written faster than it is copied; retry later",
+            retryAfterMilliseconds: 10)
+    }
+}
+
+/// Translates the replica's refusals for clients.
+extension RequestPipeline {
+    func error(_ fate: MoveFate, of shard: ShardID) -> KvError {
+        let config = routes.number
+        return switch fate {
+        case .moved(let owner):
+            KvError(.wrongGroup, "group \(owner.gid) serves shard \(shard)", config: config, owner: owner)
+        case .stays: KvError(.busy, "shard \(shard) stays here", config: config, retryAfterMilliseconds: 1)
+        case .open: KvError(.busy, "shard \(shard) is being moved", config: config, retryAfterMilliseconds: 10)
+        }
+    }
+
+    func error(_ refusal: KeyRefusal) -> KvError {
+        switch refusal {
+        case .wrongGroup(let shard):
+            KvError(
+                .wrongGroup,
+                group?.departure(of: shard).reason
+                    ?? "group \(group?.layout.gid ?? .none) doesn't serve shard \(shard)",
+                config: routes.number, retryAfterMilliseconds: 20, owner: group?.departure(of: shard).owner)
+        case .frozen(let shard): error(.open, of: shard.shard)
+        case .sessionExpired(let logTime):
+            KvError(.sessionExpired, "the session has expired by the group's clock; open a new one", logTime: logTime)
+        case .sessionTooLong(let logTime):
+            KvError(
+                .sessionExpired,
+                """
+                a session must expire within \(SessionLimits.lifetimeMax / 3_600_000) hours by the group's clock; \
+                open a shorter one
+                """, logTime: logTime)
+        case .busy(let why): KvError(.busy, why, retryAfterMilliseconds: 50)
+        case .invalid(let why): KvError(.invalidArgument, why)
+        }
+    }
+}

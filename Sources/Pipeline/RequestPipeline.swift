@@ -1,0 +1,135 @@
+package import FlotillaDataModel
+internal import FlotillaSharding
+package import Keyspace
+internal import Synchronization
+
+/// The path of every key request:
+///
+///     decode ─ authorize ─ admit ─ route ─┬─ propose ─┬─ reply
+///                                         ├─ read ────┤
+///                                         └─ forward ─┘
+///
+/// Each stage is one file. No stage blocks, and every request gets exactly one response, on any thread. Time and I/O
+/// come from `PipelineHost` and `GroupReplica`, so the simulator runs the same code.
+package final class RequestPipeline: Sendable {
+    /// Requests that arrived together. They share one Raft round.
+    struct Submission {
+        let start: UInt64
+        var entries: [[UInt8]] = []
+        /// One for each entry.
+        var writes: [Request] = []
+        var reads: [Request] = []
+        var followerReads: [Request] = []
+        /// The last caller that was found to need neither key checks nor a session mask.
+        var unrestricted: Caller?
+    }
+
+    let host: any PipelineHost
+    /// `nil` on a controller node, which only forwards.
+    let group: (any GroupReplica)?
+    package let waits: WaitCoordinator?
+    let routes: ShardRoutes
+    /// `--forward`.
+    let forwardsByDefault: Bool
+    let logClock: LogClock = LogClock()
+    let scripts: ScriptQueue = ScriptQueue()
+    let writeGate: WriteGate = WriteGate()
+    /// With `Limits.transactionAnswersMax`, it bounds the results of writes in flight to 576 MiB.
+    let largeResults: AnswerGate = AnswerGate()
+    /// The same for forwarded writes. Each group has its own, so that an outage delays no other group.
+    let forwardedLargeResults: Mutex<[GroupID: AnswerGate]> = Mutex([:])
+
+    package init(
+        _ host: any PipelineHost, group: (any GroupReplica)?, routes: ShardRoutes = ShardRoutes(),
+        forwardsByDefault: Bool
+    ) {
+        (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
+        waits = group.map { WaitCoordinator(host, $0, routes) }
+    }
+
+    package func adopt(_ map: ShardMap) {
+        let isNew = routes.map?.number != map.number
+        routes.adopt(map)
+        // A migration's target needs the whole wait queue before it serves the keys.
+        if isNew { waits?.renewAll() }
+    }
+
+    func newSubmission() -> Submission { Submission(start: host.nanoseconds) }
+
+    /// Takes a request up to its proposal or read, which start with `submit`.
+    ///
+    /// - Returns: false if the request is queued, so that a later write could overtake it.
+    @discardableResult
+    func process(_ request: Request, in submission: inout Submission) -> Bool {
+        request.start = submission.start
+        locate(request)
+        if let error = authorize(request, in: &submission) ?? admit(request) {
+            reply(to: request, .failed(error))
+            return true
+        }
+        return throttle(request, in: &submission) && route(request, in: &submission)
+    }
+
+    func submit(_ submission: inout Submission) {
+        guard let group else { return }
+        if !submission.followerReads.isEmpty {
+            group.submit(followerReads: exchange(&submission.followerReads, with: []), to: self)
+        }
+        guard !submission.writes.isEmpty || !submission.reads.isEmpty else { return }
+        let entries = exchange(&submission.entries, with: [])
+        let (writes, reads) = (exchange(&submission.writes, with: []), exchange(&submission.reads, with: []))
+        guard writeGate.isClosed, !entries.isEmpty else {
+            return group.submit(entries, for: writes, reads: reads, to: self)
+        }
+        if !reads.isEmpty { group.submit([], for: [], reads: reads, to: self) }
+        let bytes = entries.reduce(0) { $0 + $1.count }
+        if writeGate.pass(bytes: bytes, { group.submit(entries, for: writes, reads: [], to: self) }) { return }
+        for request in writes { reroute(request, after: .overloaded) }
+    }
+
+    // MARK: - Single requests
+
+    package func execute(
+        _ batch: CommandBatch, for caller: Caller, forwards: Bool,
+        done: @escaping @Sendable (Result<CommandOutcome, KvError>) -> Void
+    ) {
+        start(.execute(batch), forwards, CallbackSink(caller, executed: { done(.success($0)) }) { done($0.outcome) })
+    }
+
+    /// For an operation other than `execute`.
+    package func perform(_ operation: Request.Operation, for caller: Caller, forwards: Bool) async -> KvResponse.Result
+    {
+        await withCheckedContinuation { continuation in
+            start(operation, forwards, CallbackSink(caller, executed: nil) { continuation.resume(returning: $0) })
+        }
+    }
+
+    /// Returns the error reply if the source does not compile.
+    package func compile(script source: [UInt8]) async -> Reply? {
+        await withCheckedContinuation { continuation in
+            scripts.enqueue(.check(source) { continuation.resume(returning: $0) }, self)
+        }
+    }
+
+    private func start(_ operation: Request.Operation, _ forwards: Bool, _ sink: CallbackSink) {
+        var submission = newSubmission()
+        process(Request(operation, forwards: forwards, id: 0, sink: sink), in: &submission)
+        submit(&submission)
+    }
+}
+
+private final class CallbackSink: ResponseSink {
+    typealias Callback<Value> = @Sendable (Value) -> Void
+
+    private let caller: Caller
+    private let executed: Callback<CommandOutcome>?
+    private let done: Callback<KvResponse.Result>
+
+    init(_ caller: Caller, executed: Callback<CommandOutcome>?, _ done: @escaping Callback<KvResponse.Result>) {
+        (self.caller, self.executed, self.done) = (caller, executed, done)
+    }
+
+    func send(_ response: KvResponse) { done(response.result) }
+    func send(_ outcome: CommandOutcome, for id: UInt64) { executed?(outcome) ?? done(.failed(.unexpectedResult)) }
+    func caller(of id: UInt64) -> Caller { caller }
+}

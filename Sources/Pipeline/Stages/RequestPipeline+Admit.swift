@@ -1,0 +1,93 @@
+internal import FlotillaDataModel
+internal import FlotillaSharding
+internal import Keyspace
+
+/// Admit stage: deadline, limits, cluster version, disk space and migration throttling.
+extension RequestPipeline {
+    /// The throttle admits a request as a whole, so a larger batch would overshoot it.
+    private static let throttledBatchBytesMax: Int = 64 << 10
+
+    func admit(_ request: Request) -> KvError? {
+        if request.caller.isGone { return .dropped }
+        if let error = checkLimits(request) { return error }
+        // The owner checks its own state for a forwarded request.
+        guard !request.isRead, request.routing != .remote, let group else { return nil }
+        return checkVersion(request) ?? checkSpace(request, in: group)
+    }
+
+    private func checkLimits(_ request: Request) -> KvError? {
+        if let message = request.session?.flaw { return KvError(.invalidArgument, message) }
+        if let single = request.single { return single.validationError.map { KvError(.invalidArgument, $0) } }
+        switch request.operation {
+        case .execute: return request.checkTransactions { $0.validationError.map { KvError(.invalidArgument, $0) } }
+        case .closeSession(_, let token) where token.count != SessionStamp.tokenBytes:
+            return KvError(.invalidArgument, "a session token has \(SessionStamp.tokenBytes) bytes")
+        default:
+            guard let shard = request.shard, case let count = routes.shardCount ?? Limits.shardCountMax,
+                shard.index >= count
+            else { return nil }
+            return KvError(.invalidArgument, "shard \(shard) is out of range; there are shards 0 to \(count - 1)")
+        }
+    }
+
+    /// Every node of the cluster supports a feature once any group has activated its version.
+    func supports(_ feature: ClusterFeature) -> Bool { group?.knownVersion.supports(feature) ?? false }
+
+    func versionError(_ transaction: Transaction) -> KvError? {
+        let oldest = ClusterVersion.supported.lowerBound
+        guard transaction.versionError(at: group?.knownVersion ?? oldest) != nil else { return nil }
+        return transaction.versionError(at: group?.activeVersion ?? oldest)
+    }
+
+    private func checkVersion(_ request: Request) -> KvError? {
+        if let error = request.checkTransactions(versionError) { return error }
+        guard !supports(.commandBatches) else { return nil }
+        request.truncate(to: 1)
+        // Without collections, the released commands have the same effect.
+        if let first = request.batch?.first, first.traits.contains(.guardsNext),
+            group?.activeVersion.supports(.collections) == false, let released = KvTransaction(first)
+        {
+            request.operation = .execute(CommandBatch(Transaction(released)))
+        }
+        return nil
+    }
+
+    private func checkSpace(_ request: Request, in group: any GroupReplica) -> KvError? {
+        guard group.isShortOfSpace, group.isLeader else { return nil }
+        return request.checkTransactions { $0.traits.contains(.addsData) ? .diskFull : nil }
+    }
+
+    /// Slows down writes to a shard that is being copied. Returns false if the request is routed later, or was refused.
+    func throttle(_ request: Request, in submission: inout Submission) -> Bool {
+        guard !request.isRead, request.routing != .remote, let group, group.mayThrottle, let batch = request.batch
+        else { return true }
+        var charges: [ShardID: Int] = [:]
+        var (count, bytes): (Int, Int) = (0, 0)
+        while count < batch.count, bytes < Self.throttledBatchBytesMax {
+            let transaction: Transaction = batch[count]
+            (count, bytes) = (count + 1, bytes + transaction.payloadBytes)
+            if !transaction.isRead, let shard = routes.shard(of: transaction) {
+                charges[shard, default: 0] += transaction.payloadBytes
+            }
+        }
+        request.truncate(to: count)
+        // A queued request resumes on another thread, and must not overtake the earlier ones.
+        submit(&submission)
+        return charge(charges.map { ($0.key, $0.value) }.sorted(by: <)[...], for: request, in: group)
+    }
+
+    private func charge(_ charges: ArraySlice<(ShardID, Int)>, for request: Request, in group: any GroupReplica) -> Bool
+    {
+        charges.indices.allSatisfy { index in
+            let (shard, bytes): (ShardID, Int) = charges[index]
+            return group.admits(bytes, to: shard) { [self] isAdmitted in
+                guard !request.caller.isGone else { return reply(to: request, .failed(.dropped)) }
+                guard isAdmitted else { return reroute(request, after: .throttled(shard)) }
+                guard charge(charges[(index + 1)...], for: request, in: group) else { return }
+                var submission = newSubmission()
+                _ = route(request, in: &submission)
+                submit(&submission)
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+internal import Bytes
+internal import FlotillaAuth
+internal import FlotillaClientCore
+internal import FlotillaDataModel
+internal import Keyspace
+internal import Synchronization
+
+/// Forward stage: the node acts as a client of the cluster, which retries and executes each write once.
+extension RequestPipeline {
+    func forward(_ request: Request) {
+        request.routing = .remote
+        guard !request.isRead, let batch = request.batch, batch.traits.contains(.returnsValues) else {
+            return send(request, leaving: nil)
+        }
+        let owner = routes.owner(of: request.shard) ?? .none
+        let gate = forwardedLargeResults.withLock { gates in
+            let gate = gates[owner] ?? AnswerGate()
+            gates[owner] = gate
+            return gate
+        }
+        let place = gate.enter(batch.payloadBytes) { self.send(request, leaving: gate) }
+        if place == .none { reply(to: request, .failed(.overloaded)) }
+    }
+
+    private func send(_ request: Request, leaving gate: AnswerGate?) {
+        let done: @Sendable (KvResponse.Result) -> Void = { result in
+            // Discarding a read's result is safe, and bounds the memory of a client that does not read.
+            self.reply(to: request, (request.isRead ? request.backpressure : nil).map { .failed($0) } ?? result)
+            gate?.leave()
+        }
+        // The owner may run a build that cannot decode a newer command.
+        let refusal =
+            request.backpressure ?? request.checkTransactions { $0.traits.contains(.typed) ? versionError($0) : nil }
+        guard refusal == nil, let body = encode(request) else { return done(.failed(refusal ?? .notForwardable)) }
+        var forwarded = ForwardedRequest(
+            body, to: request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0), isRead: request.isRead)
+        let (caller, principal) = (request.caller, request.caller.principal)
+        forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : principal.description
+        forwarded.timeout = caller.remainingTime
+        forwarded.isAbandoned = { caller.isGone }
+        host.forward(forwarded, done: done)
+    }
+
+    private func encode(_ request: Request) -> KvRequest.Body? {
+        switch request.operation {
+        case .execute(let batch):
+            // The released form shares its values with the request, while an encoded batch is a copy.
+            // It also turns a type error into a refusal, which a Redis transaction must not get.
+            let isNative =
+                batch.first.isStrict || batch.first.form != .transaction
+                || batch.first.traits.isDisjoint(with: [.returnsValues, .needsString])
+            if batch.count == 1 && isNative || !supports(.commandBatches),
+                let released = batch.first.releasedRequest(request.session)
+            {
+                return .operation(released)
+            }
+            var writer = ByteWriter(reserving: batch.payloadBytes + 64)
+            batch.encode(to: &writer)
+            return .batch(writer.bytes, request.session)
+        case .scan(let scan): return .operation(.scan(scan))
+        case .listSessions(let page): return .operation(.listSessions(page))
+        case .closeSession(let shard, let token): return .operation(.closeSession(shard, token: token))
+        case .clear: return nil
+        }
+    }
+}

@@ -1,0 +1,86 @@
+internal import Bytes
+internal import FlotillaDataModel
+package import FlotillaSharding
+package import Keyspace
+internal import RaftLog
+
+/// Propose stage: appends a write to the Raft log and interprets the state machine's result.
+extension RequestPipeline {
+    /// Returns false if the request is queued.
+    func propose(_ request: Request, to group: any GroupReplica, in submission: inout Submission) -> Bool {
+        let entry: [UInt8]
+        var returnsValues: Bool = false
+        switch request.operation {
+        case .execute where request.single?.traits.contains(.script) == true:
+            scripts.enqueue(.run(request, conflicts: 0), self)
+            return false
+        case .execute(let batch):
+            entry = GroupCommand.execute(batch, request.session).proposal
+            returnsValues = batch.traits.contains(.returnsValues)
+        case .closeSession(let shard, let token): entry = GroupCommand.closeSession(shard, token: token).proposal
+        case .clear(let shard, let key): entry = GroupCommand.clear(shard, after: key).proposal
+        case .scan, .listSessions: invariantFailure("a read reached the propose stage")
+        }
+        guard entry.count <= Limits.requestBytesMax else {
+            let message: String =
+                "the transaction has \(entry.count) bytes, including watched keys; the limit is \(Limits.requestBytesMax)"
+            reply(to: request, .failed(KvError(.invalidArgument, message)))
+            return true
+        }
+        guard returnsValues else {
+            submission.entries.append(entry)
+            submission.writes.append(request)
+            return true
+        }
+        submit(&submission)
+        return proposeWithLargeResult(entry, for: request, to: group)
+    }
+
+    /// The size of a result is unknown before it is produced, so only a few such writes run at once.
+    private func proposeWithLargeResult(_ entry: [UInt8], for request: Request, to group: any GroupReplica) -> Bool {
+        let place: AnswerGate.Place = largeResults.enter(entry.count) { [self] in
+            if let refusal = request.backpressure {
+                reply(to: request, .failed(refusal))
+                return largeResults.leave()
+            }
+            let done: @Sendable (Int, Result<GroupReply, KvError>) -> Void = { _, result in
+                self.applied(request, result)
+                self.largeResults.leave()
+            }
+            let isAccepted = writeGate.pass(bytes: entry.count) { group.propose([entry], isUrgent: false, done: done) }
+            if !isAccepted { done(0, .failure(.overloaded)) }
+        }
+        if place == .none { reroute(request, after: .overloaded) }
+        return place != .waits
+    }
+
+    package func applied(_ request: Request, _ result: Result<GroupReply, KvError>) {
+        waits?.keysChanged(request.batch.map { ([$0.first] + $0.rest).flatMap { $0.writtenKeys } } ?? [])
+        switch result {
+        case .success(.key(let written)): reply(to: request, .written(written))
+        case .success(.transacted(let outcome)):
+            reply(to: request, executed: request.single != nil ? outcome : withoutPadding(outcome))
+        case .success(.stepped): reply(to: request, .written(.put))
+        case .success(.cleared(let last)):
+            reply(to: request, .page(pairs: last.map { [KvPair(key: $0, value: [])] } ?? [], more: last != nil))
+        case .success(.refused(let refusal)): reroute(request, after: refusal)
+        case .success(.forgotten):
+            let message: String = "the transaction was executed, but its result was too large to keep for a retry"
+            reply(to: request, .failed(KvError(.answerForgotten, message)))
+        case .success: reply(to: request, .failed(.unexpectedResult))
+        case .failure(var error):
+            if error.code == .outcomeUnknown, request.session != nil { error.message += "; repeat it in its session" }
+            reroute(request, after: error)
+        }
+    }
+
+    /// A read in a batch reports the same TTL as a read by itself, which leaves out the padding for network delay.
+    private func withoutPadding(_ outcome: CommandOutcome) -> CommandOutcome {
+        var nextExpiry: UInt64 = .max
+        for answer in outcome.answers { nextExpiry = min(nextExpiry, answer.header?.expiry ?? .max) }
+        guard nextExpiry < .max, let time = group?.time else { return outcome }
+        var adjusted: CommandOutcome = outcome
+        adjusted.time = max(outcome.time, min(time.reportedTime(shardTime: outcome.time), nextExpiry - 1))
+        return adjusted
+    }
+}

@@ -1,0 +1,90 @@
+internal import Bytes
+package import Engines
+internal import FlotillaDataModel
+package import FlotillaSharding
+internal import Keyspace
+internal import RaftLog
+
+/// Read stage: evaluates a request on a snapshot that ReadIndex has confirmed.
+extension RequestPipeline {
+    private static let pageBytesMax: Int = 1 << 20
+    private static let pageRowsMax: Int = 1_000
+
+    private enum Evaluation {
+        case response(KvResponse.Result)
+        case executed(CommandOutcome)
+    }
+
+    /// If it throws, the request has no response yet.
+    package func read(_ request: Request, _ reader: GroupReader) throws(EngineError) {
+        if let error = request.backpressure { return reply(to: request, .failed(error)) }
+        switch try evaluate(request, reader, mayWait: request.mayWait) {
+        case .success(.response(let result))?: reply(to: request, result)
+        case .success(.executed(let outcome))?: reply(to: request, executed: outcome)
+        case .failure(let refusal)?: reroute(request, after: refusal)
+        case nil:
+            // Only the leader can advance log time.
+            guard let group, !request.isFollowerRead else { return forward(request) }
+            request.mayWait = false
+            logClock.pass(group) { group.submit([], for: [], reads: [request], to: self) }
+        }
+    }
+
+    /// Returns `nil` if a key has expired by the group's clock but not yet by log time.
+    private func evaluate(_ request: Request, _ reader: GroupReader, mayWait: Bool) throws(EngineError) -> Result<
+        Evaluation, KeyRefusal
+    >? {
+        guard let shardCount = try routes.shardCount(in: reader) else { return .failure(.wrongGroup(shard: 0)) }
+        if let get = request.single, get.form == .get {
+            // Its response holds only the value, so it needs no list of results.
+            let shard: ShardID = get.shard(of: shardCount)
+            switch try reader.record(of: get.key, in: shard) {
+            case .failure(let refusal): return .failure(refusal)
+            case .success(let record):
+                if mayWait, let expiry = record?.end, try expiry <= reader.time(of: shard, at: group?.time) {
+                    return nil
+                }
+                if let type = record?.type, type != .string { return .failure(.invalid(type.nativeError)) }
+                return .success(.response(.value(record?.value)))
+            }
+        }
+        switch request.operation {
+        case .execute(let batch):
+            switch try reader.read(batch, shardCount: shardCount, mayWait: mayWait, clock: { group?.time }) {
+            case .needsNewerLogTime: return nil
+            case .refused(let refusal): return .failure(refusal)
+            case .done(var outcome):
+                if batch.count == 1, outcome.answers.contains(.absent), supports(.absenceGuards) {
+                    outcome.readVersion = try reader.readVersion(of: batch.first.shard(of: shardCount))
+                }
+                return .success(.executed(outcome))
+            }
+        case .scan(let scan):
+            // Most shards have no key in a bounded range, and then need no look at their expiry index.
+            let isBounded: Bool = !scan.end.isEmpty
+            if mayWait, !isBounded, try hasDueKey(scan.shard, reader) { return nil }
+            let page: Result<(pairs: [KvPair], more: Bool), KeyRefusal> = try reader.scan(
+                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
+                withExpiry: scan.withExpiry, bytesMax: Self.pageBytesMax)
+            if mayWait, isBounded, case .success(let found) = page, !found.pairs.isEmpty,
+                try hasDueKey(scan.shard, reader)
+            {
+                return nil
+            }
+            return page.map { .response(.page(pairs: $0.pairs, more: $0.more)) }
+        case .listSessions(let page):
+            let time: Milliseconds = try reader.time(of: page.shard)
+            return try reader.sessions(page.shard, after: page.after, limit: Self.pageSize(page.limit)).map {
+                .response(.sessions($0.sessions, more: $0.more, logTime: time))
+            }
+        case .closeSession, .clear: invariantFailure("a write reached the read stage")
+        }
+    }
+
+    private func hasDueKey(_ shard: ShardID, _ reader: GroupReader) throws(EngineError) -> Bool {
+        guard let expiry = try reader.nextKeyEnd(shard) else { return false }
+        return try expiry <= reader.time(of: shard, at: group?.time)
+    }
+
+    private static func pageSize(_ limit: Int) -> Int { limit == 0 ? pageRowsMax : min(limit, pageRowsMax) }
+}

@@ -1,0 +1,62 @@
+internal import FlotillaAuth
+internal import FlotillaPipeline
+internal import FlotillaRESP
+internal import FlotillaTelemetry
+internal import Keyspace
+internal import NIOCore
+
+extension RedisConnection: ConnectionDelegate {
+    func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
+        let handler = ServerCommandHandler(
+            service, client: id, scheduler.caller, scheduler.conversation.database, budget)
+        func later(_ body: @escaping @Sendable () async -> RESPValue) -> RESPValue? {
+            Task { handler.post(await body(), number: number, to: mailbox) }
+            return nil
+        }
+        switch task {
+        case .query(let question):
+            return handler.immediateReply(to: question) ?? later { await handler.reply(to: question) }
+        case .complete(let reply, let questions, let messages):
+            return later { await handler.complete(reply, questions, messages) }
+        case .refuse(let error, let slot):
+            let redirector = Redirector(group: service.group, directory: service.directory, isProxy: service.isProxy)
+            return redirector.cachedReply(to: error, slot: slot)
+                ?? later { await redirector.reply(to: error, slot: slot) }
+        case .kill(let filter):
+            let (reply, closesItself) = service.meters.clients.kill(filter, by: id)
+            if closesItself { scheduler.isEnding = true }
+            return reply
+        case .logIn(let credentials):
+            let shared = credentials?.user == RedisLogin.defaultUser ? service.passwordHash : nil
+            service.access.logIn(credentials, sharedPassword: shared, over: identity ?? .plaintext, from: address) {
+                mailbox.finishLogin(number, $0)
+            }
+            return nil
+        }
+    }
+
+    func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {
+        service.broker.set(mailbox, isSubscribed: isSubscribed, to: topic)
+    }
+
+    func setTimer(milliseconds: UInt64?, _ fire: @escaping @Sendable () -> Void) {
+        blockingTimer?.cancel()
+        blockingTimer = milliseconds.map { channel.eventLoop.scheduleTask(in: .milliseconds(Int64($0)), fire) }
+    }
+
+    func stateChanged(commands: Int) {
+        service.meters.commands.add(UInt64(commands))
+        service.meters.clients.heard(scheduler.conversation)
+    }
+
+    /// Logs the last command's name. Its arguments may hold secrets.
+    func audit(_ event: Conversation.AuditEvent) {
+        let (action, user) = (scheduler.conversation.lastCommand, scheduler.conversation.login.principal)
+        switch event {
+        case .adminCommand: service.access.audit.action(action, by: user, from: address, result: "permitted")
+        case .denied: service.access.audit.denied(action, to: user, from: address)
+        case .failedLogin:
+            service.access.audit.failedLogin(of: RedisLogin.defaultUser, from: address, reason: "wrong password")
+        }
+    }
+}

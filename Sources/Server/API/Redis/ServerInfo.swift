@@ -1,0 +1,98 @@
+internal import FlotillaAuth
+internal import FlotillaDataModel
+internal import FlotillaPipeline
+internal import FlotillaRESP
+internal import FlotillaTelemetry
+internal import Keyspace
+internal import RaftHost
+internal import RaftLog
+internal import Synchronization
+
+/// Collects the replies to `INFO`, `ROLE`, `CONFIG GET` and `CLUSTER`.
+struct ServerInfo {
+    /// `INFO` must respond while a group is down.
+    private static let countTimeoutNanoseconds: UInt64 = 1_000_000_000
+    private static let countedKeysMax: UInt64 = 10_000
+
+    let service: RedisService
+    private var group: LocalGroup { service.group }
+
+    func collect(_ sections: [String], for principal: Principal) async throws -> NodeInfo {
+        var info = NodeInfo()
+        let now = HostClock.wall()
+        info.version = ServerVersion.current
+        info.port = service.port.withLock { $0 }
+        info.uptimeSeconds = (now - min(now, group.node.metrics.startedAt)) / 1_000
+        info.clients = service.meters.clients.count
+        info.blockedClients = service.pipeline.waits?.blockedCount ?? 0
+        info.memoryBytes = ProcessUsage.now.residentBytes
+        info.commands = service.meters.commands.value
+        info.isProxied = service.isProxy
+        if NodeInfo.includes("replication", in: sections) {
+            info.replication = await replication(listsFollowers: false)
+        }
+        if NodeInfo.includes("keyspace", in: sections),
+            try service.access.authorizer.rights(of: principal).has(.monitor)
+        {
+            info.keys = service.isStandalone ? await databaseSizes() : [(try? await keyCount()) ?? 0]
+        }
+        return info
+    }
+
+    func replication(listsFollowers: Bool) async -> NodeInfo.Replication {
+        var replication = NodeInfo.Replication()
+        replication.isReplica = service.isReplica
+        guard let status = group.node.host?.status else { return replication }
+        (replication.offset, replication.followerCount) = (status.applied, max(0, status.membership.members.count - 1))
+        if replication.isReplica {
+            replication.leader = await service.directory.find(group.node.leaderAddress)
+        } else if listsFollowers, !service.isProxy {
+            for member in status.membership.members where member.id != status.id && status.live.contains(member.id) {
+                guard let address = await service.directory.find(member.address) else { continue }
+                replication.followers.append((address, status.matches[member.id] ?? 0))
+            }
+        }
+        return replication
+    }
+
+    func configuration(_ patterns: [String]) -> RESPValue {
+        let settings: KeyValuePairs = [
+            "appendfsync": "always", "appendonly": "yes", "cluster-enabled": service.isProxy ? "no" : "yes",
+            "databases": "\(service.isStandalone ? RedisDatabase.standalone.count : 1)", "maxmemory": "0",
+            "maxmemory-policy": "noeviction", "proto-max-bulk-len": "\(Limits.valueBytesMax)", "save": "",
+            "timeout": "0",
+        ]
+        let globs = patterns.map { Glob(Array($0.utf8)) }
+        let matches = settings.filter { setting in globs.contains { $0.matches(Array(setting.key.utf8)) } }
+        return .map(matches.flatMap { [.string($0.key), .string($0.value)] })
+    }
+
+    func cluster(_ question: ClusterQuestion) async throws -> RESPValue {
+        var map = try await service.shardMap()
+        // A redirected client reloads the slots, possibly before the map shows the migration.
+        for shard in map.shardIDs {
+            guard let owner = group.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
+            if map.groups[owner.gid] != nil { map.shards[shard.index].gid = owner.gid }
+        }
+        return await service.directory.picture(of: map, own: group.node.status).answer(to: question)
+    }
+
+    private func keyCount() async throws -> UInt64 {
+        let own = try await service.status()
+        if service.isProxy, let map = group.map { return try await service.directory.keys(in: map, own: own) }
+        return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
+    }
+
+    /// Large databases are estimated, and an unavailable one counts as empty.
+    private func databaseSizes() async -> [UInt64] {
+        guard let map = group.map else { return [] }
+        let caller = Caller(.node, origin: .unknown, timeoutNanoseconds: Self.countTimeoutNanoseconds)
+        let limit = Self.countedKeysMax
+        let sizes = await RedisDatabase.standalone.concurrentMap {
+            ($0.number, (try? await KeyScanner(service, caller, $0).count(limit: Int(limit))) ?? 0)
+        }.sorted(by: <).map { UInt64($1) }
+        guard sizes.contains(limit), let own = try? await service.status() else { return sizes }
+        return RedisDatabase.estimateSizes(
+            counted: sizes, limit: limit, shardKeys: await service.directory.shardKeys(in: map, own: own))
+    }
+}

@@ -1,0 +1,39 @@
+internal import Client
+internal import FlotillaAuth
+internal import FlotillaClientCore
+internal import FlotillaPipeline
+internal import Keyspace
+internal import RaftHost
+
+/// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
+final class NodeHost: PipelineHost {
+    /// A group node shares its shard map with it, so that forwarding works during a controller outage.
+    let forwarder: FlotillaClient
+    private let access: AccessControl
+    private let readClusterID: @Sendable () -> [UInt8]
+
+    init(_ options: ServeOptions, access: AccessControl, clusterID: @escaping @Sendable () -> [UInt8]) {
+        (self.access, readClusterID) = (access, clusterID)
+        var clientOptions = FlotillaClient.Options()
+        clientOptions.security = options.clientSecurity
+        let stored = ControllerContact.storedMembers(in: options.directory).filter { !options.controllers.contains($0) }
+        forwarder = FlotillaClient(
+            endpoints: options.isController ? options.cluster : options.controllers + stored, options: clientOptions)
+    }
+
+    var nanoseconds: UInt64 { HostClock.nanoseconds() }
+    var wallTime: UInt64 { HostClock.wall() }
+    var authorizer: Authorizer { access.authorizer }
+    var clusterID: [UInt8] { readClusterID() }
+
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
+        forwarder.forward(request, done: done)
+    }
+}
+
+extension Caller {
+    convenience init(_ principal: Principal = .anonymous, origin: SessionOrigin, timeoutNanoseconds: UInt64?) {
+        let deadline = timeoutNanoseconds.map { HostClock.nanoseconds() + min($0, 1 << 62) }
+        self.init(principal, origin: origin, deadline: deadline) { HostClock.nanoseconds() }
+    }
+}

@@ -1,0 +1,93 @@
+/// Checks that Redis commands are linearizable, execute at most once, and take effect in the order of their connection.
+///
+/// The order in which replicas first apply writes is the linearization, so no search is needed. A write must return the
+/// model's reply at its position. A read must return the model's reply at some position between its request and its reply.
+package struct RedisHistory {
+    package struct Violation: Error { package let sentence: String }
+
+    private struct Operation {
+        let commands: [[String]]
+        let connection: Int
+        let isWrite: Bool
+        /// The number of writes that had been executed when it was sent.
+        let sentAt: Int
+        var execution: (position: Int, reply: [String])?
+        /// Its client has learned that it had no effect.
+        var isVoid: Bool = false
+
+        var isBlocking: Bool { commands.count == 1 && (commands[0][0].first == "B" || commands[0].contains("BLOCK")) }
+    }
+
+    private var operations: [Operation] = []
+    /// The state after each write.
+    private var states: [RedisModel] = [RedisModel()]
+    /// By connection: the last executed operation, and the position of the last answered one.
+    private var (lastWrites, positions): ([Int: Int], [Int: Int]) = ([:], [:])
+
+    package init() {}
+
+    package var nextID: Int { operations.count }
+
+    package mutating func sent(_ commands: [[String]], on connection: Int, isWrite: Bool) {
+        operations.append(
+            Operation(commands: commands, connection: connection, isWrite: isWrite, sentAt: states.count - 1))
+    }
+
+    /// A replica has applied the write, and its session did not recognize it as a retry.
+    package mutating func executed(_ id: Int) throws(Violation) {
+        let operation = operations[id]
+        var state = states[states.count - 1]
+        let reply = state.execute(operation.commands)
+        guard operation.execution == nil else { throw violation(id, "is executed twice") }
+        guard !operation.isVoid else {
+            throw violation(id, "is executed after its client learned that it had no effect")
+        }
+        if operation.isBlocking, reply == RedisModel.null { return }
+        if let later = lastWrites.updateValue(id, forKey: operation.connection), later > id {
+            throw violation(id, "is executed after \(describe(later)) of the same connection")
+        }
+        operations[id].execution = (states.count, reply)
+        states.append(state)
+    }
+
+    package mutating func refused(_ id: Int) throws(Violation) {
+        guard operations[id].execution == nil else {
+            throw violation(id, "was executed, but is reported as not executed")
+        }
+        operations[id].isVoid = true
+    }
+
+    package mutating func replied(_ id: Int, _ reply: [String]) throws(Violation) {
+        let operation = operations[id]
+        let earliest = max(operation.sentAt, positions[operation.connection] ?? 0)
+        if let (position, expected) = operation.execution {
+            guard reply == expected else { throw violation(id, "returns \(reply) instead of \(expected)") }
+            guard position > earliest else { throw violation(id, "has overtaken a read of its connection") }
+            positions[operation.connection] = position
+            return
+        }
+        guard !operation.isWrite || operation.isBlocking && reply == RedisModel.null else {
+            throw violation(id, "returns \(reply), but was not executed")
+        }
+        guard let position = states[earliest...].firstIndex(where: { $0.preview(operation.commands) == reply }) else {
+            throw violation(id, "returns \(reply), which is not linearizable")
+        }
+        (positions[operation.connection], operations[id].isVoid) = (position, true)
+    }
+
+    func isBlocking(_ id: Int) -> Bool { operations[id].isBlocking }
+    func isExecuted(_ id: Int) -> Bool { operations[id].execution != nil }
+
+    /// Whether the command has a reason to wait in the current state.
+    func mustWait(_ id: Int) -> Bool {
+        isBlocking(id) && !isExecuted(id) && states.last?.preview(operations[id].commands) == RedisModel.null
+    }
+
+    func describe(_ id: Int) -> String {
+        "command \(id) (\(operations[id].commands.joined().map { $0.prefix(60) }.joined(separator: " ")))"
+    }
+
+    private func violation(_ id: Int, _ problem: String) -> Violation {
+        Violation(sentence: "\(describe(id)) \(problem)")
+    }
+}

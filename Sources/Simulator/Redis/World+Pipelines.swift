@@ -1,0 +1,89 @@
+internal import FlotillaClientCore
+internal import FlotillaPipeline
+internal import FlotillaSharding
+internal import Keyspace
+
+/// The request path of one simulated process.
+struct FrontEnd {
+    let host: SimulatedHost
+    let pipeline: RequestPipeline
+    let forwarder: WorldClient
+}
+
+/// In the `redis` scenario, group nodes run the server's `RequestPipeline`.
+extension World {
+    private static let forwardTimeout: Duration = .seconds(2)
+
+    /// Creates it on first use. Returns `nil` unless the node runs a replica of a shard group.
+    mutating func frontEnd(of node: Int) -> FrontEnd? {
+        if let existing = nodes[node].frontEnd { return existing }
+        guard options.usesRedis, let replica = nodes[node].shell as? SimulatedReplica<GroupMachine> else { return nil }
+        let host = SimulatedHost(nodes[node], index: node, replica, outbox)
+        let forwarder = newClient(clients.count, life: 1)
+        forwarder.place = node
+        clients.append(forwarder)
+        nodes[node].frontEnd = FrontEnd(
+            host: host, pipeline: RequestPipeline(host, group: host, forwardsByDefault: false), forwarder: forwarder)
+        shareMap(on: node)
+        after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
+        return nodes[node].frontEnd
+    }
+
+    func shareMap(on node: Int) {
+        guard let map = nodes[node].map, let frontEnd = nodes[node].frontEnd else { return }
+        frontEnd.pipeline.adopt(map)
+        frontEnd.forwarder.state.routes.adopt(map)
+    }
+
+    private mutating func tickFrontEnd(of node: Int) throws {
+        after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
+        if nodes[node].mayBeFenced { try updateFence(node) }
+        _ = nodes[node].frontEnd?.pipeline.waits?.tick()
+    }
+
+    mutating func performEffects() throws {
+        while !outbox.effects.isEmpty {
+            for (node, life, perform) in exchange(&outbox.effects, with: [])
+            where nodes[node].isUp && nodes[node].life == life {
+                try perform(&self)
+            }
+        }
+    }
+
+    /// Returns false for a native client's read-only transaction, because the TTL checks must observe its snapshot.
+    mutating func handleInPipeline(_ request: Request, _ decoded: KvRequest) -> Bool {
+        if request.from < 0, case .transact(_, nil) = decoded.operation { return false }
+        guard let frontEnd = frontEnd(of: request.to) else { return false }
+        frontEnd.host.openRequests += 1
+        frontEnd.pipeline.handle([decoded], reply: SimulatedSink(request, frontEnd.host))
+        return true
+    }
+
+    mutating func forward(_ request: ForwardedRequest, from node: Int, done: @escaping (KvResponse.Result) -> Void)
+        throws
+    {
+        guard let client = nodes[node].frontEnd?.forwarder else { return }
+        let id = Int(takeNumber())
+        report.redis[.forwarded] += 1
+        client.operations[id] = WorldClient.Operation(
+            kind: .forward(request, done), call: request.call(now: time, timeoutMax: Self.forwardTimeout))
+        try proceed(id, client)
+    }
+}
+
+private final class SimulatedSink: ResponseSink, @unchecked Sendable {
+    private var request: World.Request?
+    private let host: SimulatedHost
+
+    init(_ request: World.Request, _ host: SimulatedHost) { (self.request, self.host) = (request, host) }
+
+    func caller(of id: UInt64) -> Caller { Caller(origin: .unknown) }
+
+    func send(_ response: KvResponse) {
+        host.openRequests -= 1
+        host.emit { [request = request.take()] world, node in
+            guard let request else { try world.violate("\(world.nodes[node].name) responds twice to one request") }
+            world.reply(.keys(response), to: request)
+        }
+    }
+}

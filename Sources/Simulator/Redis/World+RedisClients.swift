@@ -1,0 +1,208 @@
+internal import Bytes
+internal import FlotillaDataModel
+internal import FlotillaPipeline
+internal import FlotillaRESP
+internal import FlotillaSharding
+internal import Keyspace
+internal import RaftLog
+
+struct RedisClients {
+    var history: RedisHistory = RedisHistory()
+    var connections: [SimulatedConnection] = []
+    var appliedStamps: Set<ClusterHistory.Stamp> = []
+}
+
+/// Redis clients that send pipelines to any node, and close their connections at any time.
+///
+/// Their keys begin with `{r`. Each write holds its operation's ID as `<ID>`, which identifies it in the log.
+extension World {
+    private static let refusalCodes: [String] = ["CLUSTERDOWN", "TRYAGAIN", "OOM", "ERR"]
+
+    /// One step of one client.
+    mutating func runRedisClients() throws {
+        guard now < options.faultyTime + options.healingTime / 4 else { return }
+        queue.schedule(.redis { try $0.runRedisClients() }, at: now + delay(knobs.isSlow ? 300 : 40))
+        let open = redis.connections.filter { $0.state == .open && $0.host.isAlive }
+        guard open.count >= 2 + 2 * knobs.clients, let connection = open.randomElement(using: &random) else {
+            return connect()
+        }
+        if connection.outstanding.count < 3 {
+            for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
+            // The first packet ends anywhere.
+            deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
+            deliver(.max, on: connection)
+        }
+        guard chance(8) else { return }
+        let isHalf = chance(50)
+        after(delay(30), on: connection.host.index) { try $0.close(connection, onlyInput: isHalf) }
+    }
+
+    private mutating func connect() {
+        let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
+        let isProxy = chance(70)
+        guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random),
+            let frontEnd = frontEnd(of: node)
+        else { return }
+        let connection = SimulatedConnection(redis.connections.count, frontEnd, isProxy: isProxy, seed: random.next())
+        note(node, "accepts Redis connection \(connection.number) in \(isProxy ? "proxy" : "cluster") mode")
+        if chance(40) { connection.send(["READONLY"], for: nil) }
+        redis.connections.append(connection)
+    }
+
+    private mutating func sendCommand(on connection: SimulatedConnection) {
+        let (id, tag, member) = (redis.history.nextID, "{r\(pick([0, 0, 0, 1, 2]))}", "m\(delay(3))")
+        let (mark, timeout) = ("<\(id)>", pick([0, 30, 150, 150, 400]))
+        // Some results are too large for a session's row.
+        let value = mark + String(repeating: ".", count: chance(10) && !knobs.isSlow ? 1_100 : 0)
+        let seconds = Double(timeout) / 1_000
+        let isWrite = chance(70)
+        let choices =
+            isWrite
+            ? [
+                "SET @s \(value)", "SET @s \(mark)", "SET @s \(mark) GET", "MSETNX @s \(mark) @t x",
+                "DEL @s @t @\(mark)",
+                "RPUSH @a \(value)", "RPUSH @b \(mark)", "LMPOP 2 @b @\(mark) LEFT", "BRPOPLPUSH @a @b 0",
+                "BLPOP @a @b @\(mark) \(seconds)", "BLPOP @b @\(mark) \(seconds)",
+                chance(70) ? "HSET @h \(member) \(mark)" : "HDEL @h \(member)",
+                "\(chance(50) ? "SADD" : "SREM") @e \(member)",
+                "ZADD @z \(delay(3)) \(mark)", "BZPOPMIN @z @\(mark) \(seconds)",
+                "XADD @x 0-* f \(mark)", "XGROUP CREATE @x g 0 MKSTREAM",
+                "XREADGROUP GROUP g \(mark) COUNT 1 BLOCK \(timeout) STREAMS @x >",
+                "EVAL GET,@s;SET,@t,$1;SET,@s,\(mark) 1 @ \(mark)", "EVAL LPOP,@a;LLEN,@b;SET,@s,$2;GET,@t 1 @ \(mark)",
+            ]
+            : [
+                "GET @s", "GET @s", "GET @s", "GET @t", "LRANGE @b 0 -1", "HGETALL @h", "SMEMBERS @e", "ZCARD @z",
+                "XLEN @x",
+                "XREAD COUNT 1 BLOCK \(timeout) STREAMS @x 0-\(delay(6))", "ECHO \(id)",
+            ]
+        var lines = [choices[Int.random(in: choices.indices, using: &random)]]
+        if isWrite, !lines[0].contains("<") || chance(10) { lines.insert("SET @t \(mark)", at: 0) }
+        let commands = lines.map { $0.replacing("@", with: tag).split(separator: " ").map { String($0) } }
+        redis.history.sent(commands, on: connection.number, isWrite: isWrite)
+        if trace != nil { note(at: "r\(connection.number)", "sends \(redis.history.describe(id))") }
+        guard commands.count > 1 else { return connection.send(commands[0], for: id) }
+        for words in [["MULTI"]] + commands { connection.send(words, for: nil) }
+        connection.send(["EXEC"], for: id)
+    }
+
+    private mutating func deliver(_ count: Int, on connection: SimulatedConnection) {
+        after(delay(4), on: connection.host.index) { try $0.serve(connection: connection.number, receiving: count) }
+    }
+
+    private mutating func close(_ connection: SimulatedConnection, onlyInput: Bool) throws {
+        try serve(connection: connection.number, receiving: .max)
+        guard connection.state == .open else { return }
+        note(at: "r\(connection.number)", onlyInput ? "closes its side" : "vanishes")
+        report.redis[.closes] += 1
+        connection.state = onlyInput ? .inputClosed : .closed
+        if onlyInput { connection.scheduler.closeInput() } else { connection.scheduler.close() }
+        try serve(connection: connection.number)
+    }
+
+    /// One turn of the node's event loop.
+    mutating func serve(connection number: Int, receiving count: Int = 0) throws {
+        let (connection, scheduler) = (redis.connections[number], redis.connections[number].scheduler)
+        guard connection.state != .closed else { return scheduler.drain(mustFreeMemory: false) }
+        connection.inFlight.prefix(count).withUnsafeBytes { scheduler.input.append($0) }
+        connection.inFlight.removeFirst(min(count, connection.inFlight.count))
+        _ = scheduler.receive()
+        scheduler.input.beginTurn()
+        scheduler.startCommands()
+        while let reply = scheduler.replies.popFinished()?.reply {
+            guard !connection.outstanding.isEmpty else { try violate("connection \(number) gets an extra reply") }
+            if let id = connection.outstanding.removeFirst() { try check(reply, to: id, on: connection) }
+        }
+        guard scheduler.isFinished else { return scheduler.startRound() }
+        for case let id? in exchange(&connection.outstanding, with: []) { try redis.history.refused(id) }
+        connection.state = .closed
+        scheduler.close()
+        scheduler.drain(mustFreeMemory: false)
+    }
+
+    // MARK: - Checks
+
+    private mutating func check(_ reply: RESPValue, to id: Int, on connection: SimulatedConnection) throws {
+        let (items, isBlocking) = (reply.flattened, redis.history.isBlocking(id))
+        let hasWaited = isBlocking && exchange(&connection.hasWaited, with: false)
+        note(at: "r\(connection.number)", "command \(id) returns \(items.map { $0.prefix(20) })")
+        switch reply {
+        case .error where items == ["UNKNOWN"]:
+            report.redis[.unknown] += 1
+            if !connection.scheduler.isEnding { try violate("a connection continues after an unknown outcome") }
+        case .error(let text) where Self.refusalCodes.contains(items[0]):
+            note(at: "r\(connection.number)", text)
+            report.redis[text.contains("upgrade finalize") ? .tooNew : .refusals] += 1
+            try redis.history.refused(id)
+        case .nullArray where isBlocking && connection.state == .inputClosed: try redis.history.refused(id)
+        default:
+            report.redis[.replies] += 1
+            if isBlocking, redis.history.isExecuted(id) { report.blockingPops += 1 }
+            if hasWaited, reply != .nullArray { report.redis[.wakeups] += 1 }
+            try redis.history.replied(id, items)
+        }
+    }
+
+    /// Observes the first application of an entry. Returns false unless it holds commands of Redis clients.
+    mutating func observeRedis(_ entry: Entry, _ reply: GroupReply, on node: Int) throws -> Bool {
+        guard options.usesRedis, case .execute(let batch, let stamp)? = try? GroupCommand(encoded: entry.payload),
+            batch.first.key.starts(with: "{r".utf8)
+        else { return false }
+        if batch.count > 1 || !batch.traits.isDisjoint(with: [.typed, .guardsNext]), try activeVersion(node) < .v3 {
+            try violate("entry \(entry.index) is newer than its group's cluster version")
+        }
+        if reply == .refused(.busy(CommandRefusal.scriptConflict.message)) { report.redis[.conflicts] += 1 }
+        if reply == .forgotten { report.redis[.forgotten] += 1 }
+        guard case .transacted(let outcome) = reply else { return true }
+        if let stamp, !redis.appliedStamps.insert(ClusterHistory.Stamp(stamp)).inserted {
+            report.redis[.retries] += 1
+            return true
+        }
+        if batch.count > 1 { report.redis[.batches] += 1 }
+        if batch.traits.contains(.scriptEffects) { report.redis[.scripts] += 1 }
+        for index in 0..<batch.executedCount(results: outcome.answers.count) where !batch[index].isRead {
+            guard let id = Self.operationID(in: batch[index]) else {
+                try violate("entry \(entry.index) matches no command")
+            }
+            note(node, "executes command \(id) at \(entry.index)")
+            try redis.history.executed(id)
+        }
+        return true
+    }
+
+    /// The first mark counts, because a script's reply precedes the values that it has copied.
+    private static func operationID(in transaction: Transaction) -> Int? {
+        ByteWriter.bytes(transaction.encode).split(separator: UInt8(ascii: "<")).lazy.compactMap {
+            Int(String(decoding: $0.prefix { $0 != UInt8(ascii: ">") }, as: UTF8.self))
+        }.first
+    }
+
+    /// Long after the faults, only a blocking command without an element may be waiting. Then all clients leave.
+    mutating func stopRedisClients() throws {
+        for connection in redis.connections where connection.host.isAlive && connection.state != .closed {
+            if let id = connection.outstanding.lazy.compactMap({ $0 }).first, !redis.history.mustWait(id) {
+                try violate("\(redis.history.describe(id)) has no reply long after the faults")
+            }
+            try close(connection, onlyInput: true)
+        }
+    }
+
+    mutating func checkRequestsEnded() throws {
+        for connection in redis.connections {
+            for case let id? in connection.outstanding
+            where redis.history.isBlocking(id) && redis.history.isExecuted(id) {
+                report.redis[.undelivered] += 1
+            }
+            if connection.host.isAlive, connection.scheduler.mailbox != nil {
+                try violate("Redis connection \(connection.number) is never released")
+            }
+        }
+        for node in nodes {
+            guard let frontEnd = node.frontEnd else { continue }
+            if frontEnd.host.openRequests > 0 || !frontEnd.forwarder.operations.isEmpty
+                || frontEnd.pipeline.waits?.blockedCount != 0
+            {
+                try violate("a request on \(node.name) never ends")
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+import FlotillaPipeline
+import FlotillaRESP
+import FlotillaSimulator
+import Keyspace
+
+/// A Redis connection to a `TestNode`.
+final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable {
+    let scheduler: CommandScheduler
+    /// An error in full, and other replies flattened.
+    var replies: [String] = []
+    var timer: (milliseconds: UInt64, fire: () -> Void)?
+    var (isHalfFull, isFull, chargedBytes) = (false, false, 0)
+    private let node: TestNode
+    private var isOpen = true
+
+    init(_ node: TestNode, isProxy: Bool = false, id: Int64 = 1) {
+        self.node = node
+        var conversation = Conversation(id: id, password: nil, isProxied: isProxy)
+        conversation.seed = UInt64(id) << 32
+        scheduler = CommandScheduler(conversation, node.pipeline, Caller(origin: .unknown))
+        scheduler.delegate = self
+        scheduler.mailbox = Mailbox(scheduler.caller, self) { node.tasks.append { self.work() } }
+    }
+
+    /// Sends one packet. `|` separates commands.
+    func send(_ pipeline: String) {
+        var packet: [UInt8] = []
+        for command in pipeline.split(separator: "|") {
+            RESPValue.array(command.split(separator: " ").map { .string(String($0)) }).encode(to: &packet, version: 2)
+        }
+        packet.withUnsafeBytes { scheduler.input.append($0) }
+        work()
+    }
+
+    /// Returns the replies since the last call.
+    @discardableResult func run(_ pipeline: String = "") throws -> [String] {
+        send(pipeline)
+        try node.settle()
+        return exchange(&replies, with: [])
+    }
+
+    /// Sends a blocking command, and ends the pauses in which it yields to other clients.
+    func block(_ command: String) throws {
+        replies += try run(command)
+        for _ in 0..<5 where timer?.milliseconds ?? .max <= 16 {
+            timer.take()?.fire()
+            try node.settle()
+        }
+    }
+
+    func close() {
+        isOpen = false
+        scheduler.close()
+        work()
+    }
+
+    private func work() {
+        guard isOpen else { return scheduler.drain(mustFreeMemory: isFull) }
+        _ = scheduler.receive()
+        scheduler.input.beginTurn()
+        scheduler.startCommands()
+        while let pending = scheduler.replies.popFinished(), let reply = pending.reply {
+            remove(pending.bytes)
+            if case .error(let text) = reply {
+                replies.append(text)
+            } else {
+                replies.append(reply.flattened.joined(separator: " "))
+            }
+        }
+        scheduler.startRound()
+    }
+
+    func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
+        guard case .refuse(let error, _) = task else { return .ok }
+        return .error(error.code == .failedPrecondition ? error.message : "\(error.code)")
+    }
+
+    func setTimer(milliseconds: UInt64?, _ fire: @escaping @Sendable () -> Void) {
+        timer = milliseconds.map { ($0, fire) }
+    }
+    func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {}
+    func stateChanged(commands: Int) {}
+    func audit(_ event: Conversation.AuditEvent) {}
+    func add(_ bytes: Int) { chargedBytes += bytes }
+    func remove(_ bytes: Int) { chargedBytes -= bytes }
+}

@@ -1,0 +1,161 @@
+import Engines
+import FlotillaAuth
+import FlotillaClientCore
+import FlotillaDataModel
+import FlotillaPipeline
+import FlotillaRESP
+import FlotillaSharding
+import FlotillaSimulator
+import Keyspace
+import RaftLog
+
+func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
+
+/// A `RequestPipeline` over one state machine. Nothing happens until the test calls `step` or `settle`.
+final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
+    var nanoseconds: UInt64 = 1_000_000_000
+    let wallTime: UInt64 = 1_000_000
+    var authorizer = Authorizer(
+        AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
+    let clusterID = [UInt8](repeating: 1, count: 16)
+    let layout: GroupLayout
+    let address = "here"
+    let time: GroupTime? = nil
+    let mayThrottle = false
+    var (isLeader, isShortOfSpace, canRunScripts) = (true, false, true)
+    var knownVersion: ClusterVersion
+    let activeVersion: ClusterVersion
+    var fencedShard: ShardID?
+    /// Replaces the result of every proposal.
+    var proposalError: KvError?
+
+    private(set) var logged: [CommandBatch] = []
+    private(set) var followerReads = 0
+    var forwarded: [(request: ForwardedRequest, done: (KvResponse.Result) -> Void)] = []
+    var sent: [(message: WaitMessage, node: String)] = []
+    var tasks: [() throws -> Void] = []
+    private(set) lazy var pipeline = RequestPipeline(self, group: self, forwardsByDefault: false)
+
+    private let engine = MemoryEngine()
+    private let families: FamilyTable
+    private var storage: GroupStorage<GroupMachine>
+
+    /// It serves both shards. The keys `b` and `c` are in shard 0, and `a` and `d` in shard 1.
+    init(version: ClusterVersion = .newest) throws {
+        (knownVersion, activeVersion) = (version, version)
+        families = try FamilyTable(engine: engine)
+        layout = try families.layout(of: 7)
+        var batch = WriteBatch()
+        let member = Member(id: ReplicaID(1), address: address, incarnation: .init(high: 1, low: 1), standing: .voter)
+        BootstrapRecord(clusterID: [1], gid: 7, membership: Membership(members: [member])).write(to: layout, in: &batch)
+        try engine.write(batch, durability: .synced)
+        storage = try GroupStorage.open(layout, machine: GroupMachine(), in: engine.snapshot()).storage
+        try apply(GroupCommand.activateVersion(.init(version, prepared: [member.incarnation])).encoded)
+        for shard: ShardID in [0, 1] {
+            try apply(GroupCommand.adopt(.init(shard: shard, epoch: 1), shardCount: 2).encoded)
+        }
+        adopt(owner: 7, number: 1)
+    }
+
+    func adopt(owner: GroupID, number: UInt64) {
+        pipeline.adopt(
+            ShardMap(
+                number: number, clusterID: [1],
+                groups: [7: .init(addresses: [address]), 8: .init(addresses: ["other"])],
+                shards: Array(repeating: .init(gid: owner, epoch: 1), count: 2)))
+    }
+
+    @discardableResult func apply(_ payload: [UInt8]) throws -> GroupReply {
+        let index = storage.applied.position.index + 1
+        var request = WriteRequest(serial: index)
+        let entry = Entry(index: index, term: 1, kind: .command, stamp: wallTime, payload: payload)
+        request.commands = [.init(entry: entry, token: index)]
+        var batch = StorageBatch(view: try snapshot()) { [families] () throws(EngineError) in try families.take() }
+        let reply = try storage.execute(request, in: &batch).replies[0].reply
+        try engine.write(batch.batch, durability: .synced)
+        return reply
+    }
+
+    /// Writes past the pipeline, like an entry that is already in the log.
+    func put(_ key: String, _ value: String) throws {
+        try apply(GroupCommand.write(key: bytes(key), .put(value: bytes(value)), nil).proposal)
+    }
+
+    /// Runs the tasks that are queued now.
+    func step() throws { for task in exchange(&tasks, with: []) { try task() } }
+
+    /// Runs until it is idle. A leader forwards to itself.
+    func settle() throws {
+        for _ in 0..<10_000 where !tasks.isEmpty || isLeader && !forwarded.isEmpty {
+            for (request, done) in isLeader ? exchange(&forwarded, with: []) : [] {
+                pipeline.handle([KvRequest(id: 0, config: 1, body: request.attempt(in: nil))], reply: Sink(done))
+            }
+            try step()
+        }
+    }
+
+    /// Sends a gRPC request, and returns its responses so far.
+    func request(_ request: KvRequest, from caller: Caller = Caller(origin: .unknown)) throws -> [KvResponse.Result] {
+        var results: [KvResponse.Result] = []
+        pipeline.handle([request], reply: Sink(caller: caller) { results.append($0) })
+        try settle()
+        return results
+    }
+
+    private final class Sink: ResponseSink, @unchecked Sendable {
+        let (caller, done): (Caller, (KvResponse.Result) -> Void)
+        init(caller: Caller = Caller(origin: .unknown), _ done: @escaping (KvResponse.Result) -> Void) {
+            (self.caller, self.done) = (caller, done)
+        }
+        func send(_ response: KvResponse) { done(response.result) }
+        func caller(of id: UInt64) -> Caller { caller }
+    }
+
+    // MARK: - The pipeline's environment
+
+    func fencing(of shard: ShardID?) -> KvError? { shard == fencedShard ? KvError(.wrongGroup, "fenced") : nil }
+    func notLeader() -> KvError { KvError(.notLeader, "", leader: "other") }
+    func unreadable(_ error: EngineError) -> KvError { KvError(.internal, error.description) }
+    func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) { (nil, nil) }
+    func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool { true }
+    func whenDecided(_ shard: ShardEpoch, _ done: @escaping @Sendable (MoveFate) -> Void) { done(.open) }
+    func snapshot() throws(EngineError) -> any ReadSnapshot { try engine.snapshot() }
+    func send(_ message: WaitMessage, to node: String) { sent.append((message, node)) }
+    func count(_ request: Request, executed: Int, error: KvError?) {}
+    func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) { tasks.append { body(try self.snapshot()) } }
+
+    func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
+        forwarded.append((request, done))
+    }
+
+    func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline) {
+        propose(entries, isUrgent: false) { pipeline.applied(writes[$0], $1) }
+        for read in reads { if isLeader { evaluate(read) } else { pipeline.reroute(read, after: notLeader()) } }
+    }
+
+    func submit(followerReads reads: [Request], to pipeline: RequestPipeline) {
+        followerReads += reads.count
+        for read in reads { evaluate(read) }
+    }
+
+    private func evaluate(_ read: Request) {
+        tasks.append { [self] in try pipeline.read(read, GroupReader(layout, in: snapshot())) }
+    }
+
+    func propose(
+        _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void
+    ) {
+        for (index, entry) in entries.enumerated() {
+            tasks.append { [self] in
+                if let error = isLeader ? proposalError : notLeader() { return done(index, .failure(error)) }
+                if case .execute(let batch, _) = try GroupCommand(encoded: entry) { logged.append(batch) }
+                done(index, .success(try apply(entry)))
+            }
+        }
+    }
+
+    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
+        if canRunScripts { tasks.append { body(SimpleScripts()) } }
+        return canRunScripts
+    }
+}

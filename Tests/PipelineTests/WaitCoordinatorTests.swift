@@ -1,0 +1,89 @@
+import FlotillaPipeline
+import FlotillaRESP
+import Keyspace
+import Testing
+
+@Suite struct WaitCoordinatorTests {
+    private let node: TestNode
+    private let waits: WaitCoordinator
+
+    init() throws {
+        node = try TestNode()
+        waits = try #require(node.pipeline.waits)
+    }
+
+    private func blocked(_ command: String = "BLPOP a 0", id: Int64 = 2) throws -> TestConnection {
+        let client = TestConnection(node, id: id)
+        try client.block(command)
+        #expect(client.replies == [])
+        return client
+    }
+
+    @Test func clientsAreServedInTheOrderInWhichTheyBlocked() throws {
+        let clients = try [9, 3, 6].map { try blocked(id: $0) }
+        try TestConnection(node).run("RPUSH a x y")
+        #expect(clients.map(\.replies) == [["a x"], ["a y"], []] && waits.blockedCount == 1)
+    }
+
+    @Test func waitingWritesNoEntries() throws {
+        try TestConnection(node).run("XGROUP CREATE b g 0 MKSTREAM")
+        let clients = [try blocked(), try blocked("XREADGROUP GROUP g c BLOCK 0 STREAMS b >", id: 3)]
+        let entries = node.logged.count
+        for _ in 0..<5 {
+            _ = waits.tick()
+            try node.settle()
+        }
+        #expect(node.logged.count == entries && waits.blockedCount == clients.count)
+    }
+
+    @Test func aScriptWakesAllStreamReaders() throws {
+        let readers = try [2, 3].map { try blocked("XREAD BLOCK 0 STREAMS a $", id: $0) }
+        try TestConnection(node).run("EVAL XADD,a,1-1,f,v 1 a")
+        #expect(readers.flatMap(\.replies) == ["a 1-1 f v", "a 1-1 f v"])
+    }
+
+    @Test func aDeadNodesClientDelaysOthersOnlyForItsLease() throws {
+        waits.receive(.wait(BlockedClient(id: 1, keys: [bytes("a")], queue: []), waited: 50), from: "dead")
+        let client = try blocked()
+        try TestConnection(node).run("RPUSH a x")
+        #expect(client.replies == [] && node.sent.map(\.node) == ["dead"])
+        node.nanoseconds += WaitQueues.leaseMilliseconds * 1_000_000
+        #expect(waits.tick() == ["here"])
+        #expect(try client.run() == ["a x"])
+    }
+
+    @Test func clientsRegisterWithANewOwner() throws {
+        _ = try blocked()
+        node.nanoseconds += 70_000_000
+        node.adopt(owner: 8, number: 2)
+        #expect(node.sent.contains { if case (.wait(_, waited: 70), "other") = $0 { true } else { false } })
+    }
+
+    @Test func aRefusedAttemptIsRepeatedForTheSameVersion() throws {
+        let client = try blocked()
+        TestConnection(node).send("RPUSH a x")
+        try node.step()
+        node.proposalError = .overloaded
+        #expect(try client.run() == [])
+        node.proposalError = nil
+        _ = waits.tick()
+        #expect(try client.run() == ["a x"])
+    }
+
+    @Test func aTimeoutEndsTheWaitButNotAnAttempt() throws {
+        let (served, idle) = (try blocked("BLPOP a 1"), try blocked("BLPOP b 1|PING", id: 3))
+        TestConnection(node).send("RPUSH a x")
+        for _ in 0..<9 where node.forwarded.isEmpty { try node.step() }
+        for client in [served, idle] { try #require(client.timer).fire() }
+        try node.step()
+        #expect(try served.run() == ["a x"] && idle.run() == ["nil", "PONG"] && waits.blockedCount == 0)
+    }
+
+    @Test(arguments: [true, false]) func aClientThatLeavesTakesNoElement(closesOnlyInput: Bool) throws {
+        let client = try blocked("BLPOP a 0|DEL a")
+        if closesOnlyInput { client.scheduler.closeInput() } else { client.close() }
+        #expect(try TestConnection(node).run("RPUSH a x") == ["1"] && client.run() == (closesOnlyInput ? ["nil"] : []))
+        #expect(
+            try TestConnection(node).run("LLEN a") == ["1"] && waits.blockedCount == 0 && client.scheduler.isFinished)
+    }
+}

@@ -1,0 +1,94 @@
+import FlotillaAuth
+import FlotillaDataModel
+import FlotillaRESP
+import FlotillaScripting
+import Testing
+
+private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
+
+@Suite(.serialized) struct LuaInterpreterTests {
+    /// Runs scripts with one interpreter, and applies their effects as a replica does.
+    private func run(_ sources: String..., isReadOnly: Bool = false) throws -> [Reply] {
+        let (lua, rows) = (LuaInterpreter(), BufferedRows(over: nil, time: 1_000))
+        let open = Authorizer(
+            AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
+        let rights = try open.keyRights(of: .anonymous)
+        return try sources.map { source in
+            let call = ScriptCall(
+                source: Array(source.utf8), keys: [[0x6b]], arguments: [[0, 0xff]],
+                keyPrefix: RedisDatabase.standalone[0].prefix, isReadOnly: isReadOnly)
+            let effects = try ScriptRecorder.resolve(Transaction([call]), on: BufferedRows(over: rows, time: rows.now))
+            {
+                let session = ScriptSession($0, $1, rights: rights, reportedTime: rows.now, seed: 1)
+                return session.finish(try lua.run($0, host: session.execute))
+            }
+            let execution = try effects.execute(on: rows, version: 1, isLogged: true)
+            rows.store(execution.keys, execution.rows)
+            return execution.outcome.answers[0].reply
+        }
+    }
+
+    private func error(_ reply: Reply?) -> String { if case .error(let text)? = reply { text } else { "" } }
+
+    @Test(arguments: [
+        ("return {KEYS[1], ARGV[1], nil, 5}", Reply.array([.bytes([0x6b]), .bytes([0, 0xff])])),
+        ("return {-3.99, true, false}", .array([.integer(-3), .integer(1), .null])),
+        ("redis.setresp(3) return false", .boolean(false)),
+        ("return redis.call('set', 'k', 1)", .ok),
+        ("return redis.call('get', 'k') == false", .integer(1)),
+        ("redis.call('set', 'k', 1) return redis.pcall('lpop', 'k')", .wrongType),
+        ("redis.call('set', 'k', 1, 'ex', 50) return redis.call('ttl', 'k')", .integer(50)),
+    ]) func valuesAreConverted(source: String, expected: Reply) throws { #expect(try run(source) == [expected]) }
+
+    @Test(
+        arguments:
+            "os io require package debug dofile loadfile load loadstring getfenv setfenv newproxy print string.dump"
+            .split(separator: " ").map { "assert(\($0))" } + [
+                "getmetatable('').__index.len = nil", doubling + "cjson.encode(t)", "unpack({}, -2^31, 2^31 - 1)",
+                "leaked = 1", "string.len = nil",
+            ])
+    func theSandboxRefuses(source: String) throws {
+        let replies = try run(source, "return ('abc'):len()")
+        #expect(error(replies[0]).hasPrefix("ERR") && replies[1] == .integer(3))
+    }
+
+    @Test func onlyValidSourceTextCompiles() {
+        let lua = LuaInterpreter()
+        #expect(lua.check(Array("error('not run')".utf8)) == nil)
+        for source in ["return (", "\u{1b}LuaQ"] {
+            #expect(error(lua.check(Array(source.utf8))).hasPrefix("ERR Error compiling"))
+        }
+    }
+
+    @Test(arguments: [
+        ("while true do pcall(function() while true do end end) end", "limit of"),
+        ("pcall(string.rep, ('x'):rep(2^20), 2^10)", "bytes of memory"),
+        ("return ('a'):rep(99):find(('a*'):rep(30) .. 'b')", "CPU time"),
+        ("redis.call('set', 'big', ('x'):rep(2^20):rep(9))", "8388608 bytes"),
+        ("local v = ('x'):rep(2^20) for i = 1, 20 do redis.call('set', 'big', v) end", "log entry"),
+        (doubling + "return t", "reply exceeded"),
+        ("local t = {} t[1] = t return t", "levels"),
+    ]) func aScriptOverALimitChangesAndPublishesNothing(source: String, limit: String) throws {
+        let replies = try run(
+            "redis.call('set', 'partial', 1) redis.call('publish', 'events', 0) " + source,
+            "return redis.call('exists', 'partial', 'big')")
+        #expect(error(replies[0]).contains(limit) && error(replies[0]).hasSuffix("changed nothing"))
+        #expect(replies[1] == .integer(0))
+    }
+
+    @Test(arguments: ["'set', 'k', 1", "'copy', 'k', 'other'", "'sort', 'k', 'store', 'other'", "'publish', 'c', 1"])
+    func aReadOnlyScriptCannotWrite(command: String) throws {
+        #expect(error(try run("return redis.call(\(command))", isReadOnly: true)[0]).contains("read-only"))
+    }
+
+    @Test func aFullCacheKeepsTheScriptsInUse() {
+        let cache = ScriptCache()
+        let sources = (0..<40).map { [UInt8](repeating: $0, count: ScriptCall.sourceBytesMax) }
+        let names = sources.map(ScriptCache.name)
+        for source in sources {
+            cache.insert(source)
+            _ = cache.source(named: names[0])
+        }
+        #expect([0, 1, 39].map { cache.source(named: names[$0])?.first } == [0, nil, 39])
+    }
+}
