@@ -13,7 +13,8 @@
         static func check(_ file: String, until deadline: ContinuousClock.Instant, bytesMax: UInt64) throws(EngineError)
         {
             let connection: SQLiteConnection = try SQLiteConnection(path: file, readOnly: true)
-            try connection.execute("PRAGMA cell_size_check = ON; PRAGMA cache_size = -32768")
+            // The check reads pages in sequence, and its cache is not part of --cache-size.
+            try connection.execute("PRAGMA cell_size_check = ON; PRAGMA cache_size = -2048")
             let families: [UInt64] = try SQLiteEngine.listTables(connection).compactMap { UInt64($0.dropFirst()) }
             // Preparing a statement reveals damaged column names and constraints.
             for family in families { _ = try connection.statement(.put, FamilyID(family)) }
