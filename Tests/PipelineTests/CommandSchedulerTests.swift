@@ -45,6 +45,10 @@ import Testing
         #expect(client.replies == ["a x", "OOM"] && client.scheduler.isFinished)
     }
 
+    @Test(arguments: [3, 4]) func helloAbortsATransaction(version: Int) throws {
+        #expect(try client.run("MULTI|SET a 1|HELLO \(version)|EXEC|GET a").last == "nil")
+    }
+
     @Test func pendingCommandsAreBounded() {
         client.send(String(repeating: "INCR a|", count: 2_000))
         #expect(client.scheduler.isFull && client.scheduler.replies.count == 1_024)

@@ -42,8 +42,10 @@ import Testing
         #expect(error?.message.contains("upgrade finalize") == true && node.logged.isEmpty)
     }
 
-    @Test func version4RowsCutABatchAtVersion3() throws {
-        let spec = CommandSpec("future", 2, .v4, .add, "") { _ in .ok }
+    @Test(arguments: [CommandSpec.Effect.add, .read]) func version4RowsCutABatchAtVersion3(effect: CommandSpec.Effect)
+        throws
+    {
+        let spec = CommandSpec("future", 2, .v4, effect, "") { _ in .ok }
         let newer = Transaction([TypedCommand(spec, [[1]])])
         let node = try TestNode(version: .v3)
         for batch in [CommandBatch(newer), CommandBatch(Transaction([KeyStep([1], .add(1))]), rest: [newer])] {
@@ -54,6 +56,12 @@ import Testing
         }
         try node.settle()
         #expect(node.logged.map(\.count) == [1])
+    }
+
+    @Test(arguments: [true, false]) func aNodeWithoutALeaderDoesNotAskForFinalization(isProxy: Bool) throws {
+        let node = try TestNode(version: .v2)
+        (node.isLeader, node.knowsLeader) = (false, false)
+        #expect(try TestConnection(node, isProxy: isProxy).run("RPUSH a 1") == ["noLeader"])
     }
 
     @Test func aStaleVersionCacheRefusesNothing() throws {

@@ -25,6 +25,7 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
     var (isLeader, isShortOfSpace, canRunScripts) = (true, false, true)
     var knownVersion: ClusterVersion
     let activeVersion: ClusterVersion
+    var knowsLeader = true
     var fencedShard: ShardID?
     /// Replaces the result of every proposal.
     var proposalError: KvError?
@@ -114,7 +115,7 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
     // MARK: - The pipeline's environment
 
     func fencing(of shard: ShardID?) -> KvError? { shard == fencedShard ? KvError(.wrongGroup, "fenced") : nil }
-    func notLeader() -> KvError { KvError(.notLeader, "", leader: "other") }
+    func notLeader() -> KvError { KvError(knowsLeader ? .notLeader : .noLeader, "", leader: "other") }
     func unreadable(_ error: EngineError) -> KvError { KvError(.internal, error.description) }
     func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) { (nil, nil) }
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool { true }

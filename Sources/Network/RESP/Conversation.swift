@@ -420,7 +420,7 @@ public struct Conversation: Sendable {
     /// Handles a command after `MULTI`. As in Redis, an invalid argument is reported by `EXEC`.
     private mutating func queue(_ request: Command.Request, of command: Command, _ words: [[UInt8]]) -> Turn {
         switch request {
-        case .say(let answer): return queue(answer)
+        case .say(let answer) where command.name != "hello": return queue(answer)
         case .execute(let plan):
             let own = Transaction(plan.commands)
             if let error = own.isInOneSlot ? keyDenial(own) : Self.crossSlot { return refuse(error) }
@@ -438,7 +438,7 @@ public struct Conversation: Sendable {
             return queue(.ok)
         case .turn(.clientID): return queue(.integer(id))
         case .turn(.name): return queue(name.isEmpty ? .null : .bytes(name))
-        case .ask, .turn: return refuse(.error("ERR \(command.title) is not allowed in a transaction"))
+        case .say, .ask, .turn: return refuse(.error("ERR \(command.title) is not allowed in a transaction"))
         }
     }
 

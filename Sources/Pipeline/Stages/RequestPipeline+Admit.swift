@@ -11,7 +11,14 @@ extension RequestPipeline {
         if request.caller.isGone { return .dropped }
         if let error = checkLimits(request) { return error }
         // The owner checks its own state for a forwarded request.
-        guard !request.isRead, request.routing != .remote, let group else { return nil }
+        guard request.routing != .remote, let group else { return nil }
+        if request.isRead {
+            // Reads of collections have always worked before version 3, where they find nothing.
+            return request.checkTransactions {
+                $0.traits.contains(.typed) && $0.versionError(at: ClusterFeature.collections.version) != nil
+                    ? versionError($0) : nil
+            }
+        }
         return checkVersion(request) ?? checkSpace(request, in: group)
     }
 
@@ -36,7 +43,10 @@ extension RequestPipeline {
     func versionError(_ transaction: Transaction) -> KvError? {
         let oldest = ClusterVersion.supported.lowerBound
         guard transaction.versionError(at: group?.knownVersion ?? oldest) != nil else { return nil }
-        return transaction.versionError(at: group?.activeVersion ?? oldest)
+        guard let error = transaction.versionError(at: group?.activeVersion ?? oldest) else { return nil }
+        // A replica without a leader, such as a new one, may not know the cluster's version yet.
+        if let group, !group.isLeader, case let outage = group.notLeader(), outage.code != .notLeader { return outage }
+        return error
     }
 
     private func checkVersion(_ request: Request) -> KvError? {
