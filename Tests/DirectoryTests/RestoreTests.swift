@@ -100,6 +100,7 @@ import Testing
             #expect(map.shards.map(\.epoch) == old.shards.map { $0.epoch + 64 })
             #expect(map.groups[101]?.addresses == ["127.0.0.1:1201"])
             #expect(map.groups.mapValues(\.membershipIndex) == positions)
+            #expect(map.groups.allSatisfy { $1.identity == plan.records[$0]?.hash && $1.hasReported })
             // A group whose members have changed since is believed.
             let moved = ControllerCommand.relocate(
                 101, ["127.0.0.1:1299"], membershipIndex: (positions[101] ?? 0) + 1)

@@ -79,7 +79,7 @@ import Testing
 
     @Test func restoreSkipsVersionsAndALaterLossSkipsThoseToo() throws {
         let before = try nextVersion()
-        let restored = map(epoch: 1).restored(clusterID: [2], groups: [:])
+        let restored = map(epoch: 1).restored(clusterID: [2], records: [])
         var (header, _) = try SnapshotHeader.read(group.layout, in: group.engine.snapshot())
         try KeyVersions.advance(in: &header, restoredAs: restored)
         var batch = WriteBatch()

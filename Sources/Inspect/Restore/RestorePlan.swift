@@ -76,17 +76,12 @@ public struct RestorePlan: Sendable {
         }
         found(backup.controller, target.controllers, clusterID: [])
         let clusterID = records[0]?.hash ?? []
-        var groups: [GroupID: (addresses: [String], membershipIndex: UInt64)] = [:]
-        for part in backup.groups {
-            let addresses = target.groups[part.group.gid] ?? []
-            found(part, addresses, clusterID: clusterID)
-            groups[part.group.gid] = (addresses, part.header.applied.position.index)
-        }
+        for part in backup.groups { found(part, target.groups[part.group.gid] ?? [], clusterID: clusterID) }
         invariant(
             clusterID != backup.map.clusterID, "a restored cluster has the identity of the one that was backed up")
         self.nodes = nodes
         self.records = records
-        map = backup.map.restored(clusterID: clusterID, groups: groups)
+        map = backup.map.restored(clusterID: clusterID, records: records.values.filter { $0.gid != .controller })
     }
 
     private static func check(_ backup: Backup, _ target: RestoreTarget) throws(EngineError) {

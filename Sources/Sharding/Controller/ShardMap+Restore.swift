@@ -5,21 +5,18 @@ public import RaftLog
 
 /// The shard map of a cluster that begins with another one's data.
 extension ShardMap {
-    /// This map for the nodes of a new cluster, as its next config: nobody who has seen this one may mistake it.
-    ///
-    /// - Parameter groups: the nodes of each group of the map, and the index of their membership.
-    public func restored(
-        clusterID: [UInt8], groups nodes: [GroupID: (addresses: [String], membershipIndex: UInt64)]
-    ) -> ShardMap {
+    /// The next config, for a restored cluster in which only the groups with these bootstrap records may serve.
+    package func restored(clusterID: [UInt8], records: [BootstrapRecord]) -> ShardMap {
         var next = self
         next.number += 1
         next.clusterID = clusterID
         for shard in shardIDs where self[shard].gid != .none { next[shard].epoch += KeyVersions.restoredEpochs }
-        for (gid, group) in nodes {
-            next.groups[gid]?.addresses = group.addresses
-            next.groups[gid]?.membershipIndex = group.membershipIndex
-            // Founded anew, with the data.
-            next.groups[gid]?.identity = []
+        for record in records {
+            next.groups[record.gid]?.addresses = record.membership.members.map(\.address)
+            next.groups[record.gid]?.membershipIndex = record.membership.index
+            next.groups[record.gid]?.identity = record.hash
+            // A group with a known identity sends no first report, and `leave` discards an unreported group's shards.
+            next.groups[record.gid]?.hasReported = true
         }
         return next
     }

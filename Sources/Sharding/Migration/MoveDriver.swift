@@ -178,6 +178,7 @@ public struct MoveDriver: Sendable {
         wakeMoves(now)
         beginCollecting(now)
         passOffice(now)
+        if let known = map?.groups[own] { effects.isKnown = !isRebootstrapped(known) }
         if standing.leads, let map { lead(map, now) }
         setAlarm(now)
         defer { effects = Effects() }
@@ -239,6 +240,14 @@ public struct MoveDriver: Sendable {
         recordsAt = now
     }
 
+    /// Whether this group started on other directories than those that hold its data.
+    private func isRebootstrapped(_ known: ShardMap.Group) -> Bool {
+        guard !standing.identity.isEmpty else { return false }
+        guard known.identity.isEmpty else { return known.identity != standing.identity }
+        // A restore by release 0.2.0 records no identity, but its memberships start above index 0.
+        return standing.leads && standing.membership.index == 0 && known.membershipIndex > 0
+    }
+
     // MARK: - A leader
 
     private mutating func forgetLeadership() {
@@ -263,12 +272,8 @@ public struct MoveDriver: Sendable {
             return endMoves(map, now)
         }
         let identity = standing.identity
-        guard known.identity.isEmpty || identity.isEmpty || known.identity == identity else {
-            // Its disks were all lost. To begin with empty shards would answer "absent" for what was acknowledged.
-            effects.isKnown = false
-            return
-        }
-        effects.isKnown = true
+        // Starting with empty shards would report acknowledged keys as absent.
+        if isRebootstrapped(known) { return }
         if known.hasRemoved(standing.id, of: standing.membership, identity: identity) { return }
         let isCertain = known.identity == identity || identity.isEmpty
         // Nodes that were given up must not claim their group again.

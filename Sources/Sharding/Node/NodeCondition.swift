@@ -63,9 +63,9 @@ public enum NodeCondition: Sendable, Equatable {
             """
         case .foundedAnew(let gid):
             """
-            group \(gid) was re-bootstrapped on empty directories and refuses to serve, because its data is lost; \
-            restore the cluster from a backup, or accept the loss with `flotilla controller give-up \(gid) \
-            --lose-data`
+            group \(gid) was re-bootstrapped on empty directories and refuses to serve, because it lacks its data; \
+            restart its nodes on their original or restored directories, restore the cluster from a backup, or \
+            accept the loss with `flotilla controller give-up \(gid) --lose-data`
             """
         }
     }
