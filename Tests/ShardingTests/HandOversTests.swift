@@ -68,4 +68,18 @@ import Testing
         _ = handOvers.heard(.moved(ShardOwner(gid: 2, epoch: 5)), of: shard)
         #expect(handOvers.owner(of: 3)?.leader == "b:1")
     }
+
+    @Test func mapReceivedBeforeTheRequestRedirectsAtOnce() {
+        var handOvers = HandOvers<Int>()
+        _ = handOvers.heard(map(2, epoch: 5), in: 1)
+        #expect(handOvers.asked(for: shard, 1, now: 0) == .moved(ShardOwner(gid: 2, epoch: 5)))
+        #expect(handOvers.asked(for: ShardEpoch(shard: 3, epoch: 7), 2, now: 0) == nil, "the map is older")
+    }
+
+    @Test func newerMapOverridesAnAbortedMigration() {
+        var handOvers = HandOvers<Int>()
+        _ = handOvers.heard(.stays, of: shard)
+        _ = handOvers.heard(map(3, epoch: 6), in: 1)
+        #expect(handOvers.asked(for: shard, 1, now: 0) == .moved(ShardOwner(gid: 3, epoch: 6)))
+    }
 }

@@ -24,11 +24,19 @@ public struct HandOvers<Waiter: Sendable>: Sendable {
 
     private var waiting: [(shard: ShardEpoch, until: Milliseconds, waiter: Waiter)] = []
     private var decided: [ShardID: (epoch: UInt64, fate: MoveFate)] = [:]
+    /// The shards that other groups own in the newest map.
+    private var otherOwners: [ShardID: ShardOwner] = [:]
 
     public init() {}
 
     /// Somebody has asked for a shard, and it is frozen here for the move with this epoch. `nil`: he waits.
     public mutating func asked(for shard: ShardEpoch, _ waiter: Waiter, now: Milliseconds) -> MoveFate? {
+        // After a restart or a forced abort, the map is the only source of the outcome.
+        if let owner = otherOwners[shard.shard], owner.epoch >= shard.epoch,
+            owner.epoch > decided[shard.shard]?.epoch ?? 0
+        {
+            return .moved(owner)
+        }
         // What he was told is older than the word about it may be.
         if let known = decided[shard.shard], known.epoch >= shard.epoch { return known.fate }
         guard waiting.count < Self.waitersMax else { return .open }
@@ -47,11 +55,15 @@ public struct HandOvers<Waiter: Sendable>: Sendable {
 
     /// A newer map has come, in a node of this group.
     public mutating func heard(_ map: ShardMap, in own: GroupID) -> [(waiters: [Waiter], fate: MoveFate)] {
+        otherOwners = [:]
+        for shard in map.shardIDs where map[shard].gid != own && map[shard].gid != .none {
+            otherOwners[shard] = ShardOwner(gid: map[shard].gid, epoch: map[shard].epoch)
+        }
         var told: [(waiters: [Waiter], fate: MoveFate)] = []
         for shard in Set(waiting.map(\.shard.shard)).sorted() {
-            guard let row = map.row(shard), row.gid != own, row.gid != .none else { continue }
-            let fate = MoveFate.moved(ShardOwner(gid: row.gid, epoch: row.epoch))
-            told.append((heard(fate, of: ShardEpoch(shard: shard, epoch: row.epoch)), fate))
+            guard let owner = otherOwners[shard] else { continue }
+            let fate = MoveFate.moved(owner)
+            told.append((heard(fate, of: ShardEpoch(shard: shard, epoch: owner.epoch)), fate))
         }
         return told
     }

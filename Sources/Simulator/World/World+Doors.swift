@@ -238,6 +238,11 @@ extension World {
             return waiter(&self, fate)
         }
         note(node, "queues requests for \(shard)")
+        if let row = nodes[node].map?[shard.shard], row.epoch >= shard.epoch,
+            row.gid != nodes[node].group, row.gid != .none
+        {
+            after(0, on: node) { try $0.violate("a request waits for \(shard), which group \(row.gid) owns") }
+        }
         guard alarm == nil else { return }
         after(HandOvers<FateWaiter>.patience, on: node) { $0.tellLateWaiters(node) }
     }
