@@ -12,6 +12,15 @@ import Testing
         Array("\u{10f7f4}\u{10f78f}".utf8),
     ]
 
+    @Test func pathsRefuseURLs() throws {
+        for url in ["s3://b/x", "GS://b", "file:///tmp/x", "git+ssh://h/x"] {
+            #expect(throws: ValidationError.self) { try ArgumentText.path(url) }
+        }
+        for path in ["", "-", "backup-12:00/x", "./s3://b", "/mnt/s3://b"] {
+            #expect(try ArgumentText.path(path) == path)
+        }
+    }
+
     @Test func everyByteComesBack() {
         for bytes in Self.arguments {
             #expect(ArgumentText.bytes(of: ArgumentText.text(of: bytes)) == bytes, "\(bytes)")

@@ -9,19 +9,19 @@ import FoundationEssentials
 package struct ClientSecurityOptions: ParsableArguments {
     @Option(
         help: "Use TLS with ca.crt and client.USER.crt from this directory (default: FLOTILLA_CERTS_DIR).",
-        transform: ArgumentText.plain)
+        transform: ArgumentText.path)
     var certsDir: String?
-    @Option(help: "Use TLS and trust the CAs in this file (default: FLOTILLA_TLS_CA).", transform: ArgumentText.plain)
+    @Option(help: "Use TLS and trust the CAs in this file (default: FLOTILLA_TLS_CA).", transform: ArgumentText.path)
     var tlsCa: String?
-    @Option(help: "Client certificate file (default: FLOTILLA_TLS_CERT).", transform: ArgumentText.plain)
+    @Option(help: "Client certificate file (default: FLOTILLA_TLS_CERT).", transform: ArgumentText.path)
     var tlsCert: String?
-    @Option(help: "Client key file (default: FLOTILLA_TLS_KEY).", transform: ArgumentText.plain)
+    @Option(help: "Client key file (default: FLOTILLA_TLS_KEY).", transform: ArgumentText.path)
     var tlsKey: String?
     @Option(help: "Act as this user (default: FLOTILLA_USER, else admin).", transform: ArgumentText.plain)
     var user: String?
     @Option(
         help: "Log in with the password in this file (default: FLOTILLA_PASSWORD_FILE, else FLOTILLA_PASSWORD).",
-        transform: ArgumentText.plain)
+        transform: ArgumentText.path)
     var passwordFile: String?
 
     /// Set by `validate`, so that the files are read once.

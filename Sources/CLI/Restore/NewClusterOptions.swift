@@ -7,7 +7,7 @@ internal import Keyspace
 
 /// `flotilla snapshot restore --out`: a backup becomes the directories of a new cluster.
 package struct NewClusterOptions: ParsableArguments {
-    @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out: String?
+    @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out: String?
     @Option(help: "rocksdb (default), lmdb or sqlite. A list is assigned round-robin to each group's nodes.")
     var engine: String?
     @Option(help: "Addresses of the new controller nodes, HOST:PORT,…") var controllers: String?

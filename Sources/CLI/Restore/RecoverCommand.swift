@@ -19,7 +19,7 @@ public struct RecoverCommand: ParsableCommand {
             other nodes' directories before restarting them, or they could elect a second leader.
             """)
 
-    @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var db: String
+    @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var db: String
     @Flag(help: "Make the node the only member. Acknowledged writes may be lost.") var forceNewMembership = false
 
     public init() {}

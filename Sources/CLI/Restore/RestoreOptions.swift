@@ -16,7 +16,7 @@ package struct RestoreOptions: ParsableArguments {
           flotilla snapshot restore --from monday --into localhost:50051 --prefix old/
         """
 
-    @Option(help: "The backup; with --into also a snapshot of one group.", transform: ArgumentText.plain) var from:
+    @Option(help: "The backup; with --into also a snapshot of one group.", transform: ArgumentText.path) var from:
         String
     @OptionGroup(title: "A new cluster") package var new: NewClusterOptions
     @OptionGroup(title: "Into a live cluster") package var into: IntoOptions

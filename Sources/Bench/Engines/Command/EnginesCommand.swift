@@ -29,12 +29,12 @@ public struct EnginesCommand: ParsableCommand {
     @Option(help: "Rounds per measurement.") var rounds = 5
     @Option(help: "Number of keys to load, capped at 512 MiB of data.") var keys = 100_000
     @Option(
-        help: "Work in this directory, which must be empty (default: a temporary one).", transform: ArgumentText.plain)
+        help: "Work in this directory, which must be empty (default: a temporary one).", transform: ArgumentText.path)
     var directory: String?
     @Flag(help: "Run the same workloads on the C libraries, called directly.") var raw = false
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table, json or csv.")
     var format: BenchFormat = .table
-    @Option(help: "Write a report with plots into this file.", transform: ArgumentText.plain) var html: String?
+    @Option(help: "Write a report with plots into this file.", transform: ArgumentText.path) var html: String?
     @Option(help: "Column families in the memory workload.") var families = 256
     @Option(help: "MiB of keys and values that the memory workload fills.") var fillMib = 1024
     @Option(help: "Seconds for which the memory workload overwrites.") var churnSeconds = 30.0

@@ -22,7 +22,7 @@ struct ImportCommand: AsyncParsableCommand {
     private static let concurrency: Int = 512
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.plain) var file: String
+    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.path) var file: String
     @Flag(help: "Only check the file.") var dryRun: Bool = false
     @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal, as from `snapshot dump --hex`.") var hex:
         Bool?

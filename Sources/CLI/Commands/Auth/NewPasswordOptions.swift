@@ -6,7 +6,7 @@ import Glibc
 /// The source of a new password. It is never an argument, which `ps` would show.
 struct NewPasswordOptions: ParsableArguments {
     @Option(
-        help: "Read the new password from this file's first line instead of prompting.", transform: ArgumentText.plain)
+        help: "Read the new password from this file's first line instead of prompting.", transform: ArgumentText.path)
     var newPasswordFile: String?
     @Flag(help: "Set no password: the user authenticates only by certificate.") var noPassword: Bool = false
 

@@ -26,17 +26,17 @@ struct BackupVerb: AsyncParsableCommand {
                 """)
         @Option(
             help: "A stopped node's directory, or a copy of one; once for the controller and for each group.",
-            transform: ArgumentText.plain)
+            transform: ArgumentText.path)
         var from: [String] = []
         @Option(help: "The controllers' addresses of a running cluster, HOST:PORT,…") var controllers: String?
         @Option(
             help: "An earlier backup of this cluster from which to reuse unchanged shards.",
-            transform: ArgumentText.plain)
+            transform: ArgumentText.path)
         var since: String?
         @OptionGroup var live: LiveOptions
         @Option(help: "Seconds to wait for running migrations.")
         var moveTimeout = 300
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out:
             String
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table

@@ -24,11 +24,10 @@ struct SnapshotVerb: AsyncParsableCommand {
                 Example:
                   flotilla snapshot save --endpoint localhost:50151 --out saved
                 """)
-        @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.plain) var from:
-            String?
+        @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.path) var from: String?
         @Option(help: "A running node of the group or of the controller, HOST:PORT.") var endpoint: String?
         @OptionGroup var live: LiveOptions
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var out:
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out:
             String
         @Option(help: "Only this group.") var group: GroupID?
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
@@ -66,9 +65,8 @@ struct SnapshotVerb: AsyncParsableCommand {
                 Example:
                   flotilla snapshot convert --from data/n0 --to data/n0-lmdb --engine lmdb
                 """)
-        @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var from: String
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var to:
-            String
+        @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var from: String
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var to: String
         @Option(help: "rocksdb, lmdb or sqlite.") var engine: String
 
         func validate() throws {
@@ -101,9 +99,8 @@ struct SnapshotVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "checkpoint", abstract: "Copy a stopped node's directory in its engine's native format.",
             discussion: "The copy is for inspection and backup; no server runs on it.")
-        @Option(help: "The stopped node's directory.", transform: ArgumentText.plain) var from: String
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.plain) var to:
-            String
+        @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var from: String
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var to: String
 
         func run() throws {
             let identity = try reportEngine { () throws(EngineError) in

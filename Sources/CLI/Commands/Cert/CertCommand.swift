@@ -25,7 +25,7 @@ struct CertCommand: ParsableCommand {
 
     struct Location: ParsableArguments {
         @Option(
-            help: "The certificate directory (default: FLOTILLA_CERTS_DIR, else certs).", transform: ArgumentText.plain)
+            help: "The certificate directory (default: FLOTILLA_CERTS_DIR, else certs).", transform: ArgumentText.path)
         var certsDir: String?
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
@@ -36,6 +36,7 @@ struct CertCommand: ParsableCommand {
 
         func validate() throws {
             if certsDir == "" { throw ValidationError("--certs-dir names no directory.") }
+            if certsDir == nil { _ = try environmentValue("FLOTILLA_CERTS_DIR").map(ArgumentText.path) }
         }
 
         func authority() throws -> CertificateAuthority {
@@ -54,7 +55,7 @@ struct CertCommand: ParsableCommand {
     struct Leaf: ParsableArguments {
         @OptionGroup var location: Location
         @Option(help: "Days of validity, 1 to 36500; limited by the CA's expiry.") var days: Int = CertCommand.leafDays
-        @Option(help: "Write to this directory instead, with a copy of ca.crt.", transform: ArgumentText.plain)
+        @Option(help: "Write to this directory instead, with a copy of ca.crt.", transform: ArgumentText.path)
         var out: String?
         @Flag(help: "Replace an existing certificate and key.") var overwrite: Bool = false
 

@@ -32,7 +32,7 @@ struct LocalVerb: AsyncParsableCommand {
     @Option(help: "Shards of a new cluster, 1 to 1024.") var shards = 64
     @Option(help: "rocksdb, lmdb, sqlite, or mixed: the nodes of a group on different engines.") var engine:
         EngineChoice = .rocksdb
-    @Option(help: "Directory for data and logs (default: data/local).", transform: ArgumentText.plain)
+    @Option(help: "Directory for data and logs (default: data/local).", transform: ArgumentText.path)
     var dataDir = "data/local"
     @Option(help: "First controller port. Groups use +100, +200, and so on, up to 65535.") var basePort =
         50_051

@@ -16,7 +16,7 @@ struct RESPArguments: ParsableArguments {
     var respAdvertise: String?
     @Option(
         help: "Require Redis clients to authenticate with the password on this file's first line.",
-        transform: ArgumentText.plain
+        transform: ArgumentText.path
     )
     var respPasswordFile: String?
     @Flag(help: "Forward Redis commands to the owning group, for clients without cluster support.")

@@ -17,7 +17,7 @@ extension ServerTLS.Mode: ExpressibleByArgument {}
 struct ServeArguments: ParsableArguments {
     @Option(help: "Node ID: its zero-based position in --cluster.") var id: UInt64
     @Option(help: "Addresses of the group's nodes, HOST:PORT,…") var cluster: String
-    @Option(help: "This node's data directory.", transform: ArgumentText.plain) var db: String
+    @Option(help: "This node's data directory.", transform: ArgumentText.path) var db: String
     @Option(help: "rocksdb, lmdb or sqlite.") var engine: EngineKind = .rocksdb
     @Option(help: "Bind address, IP:PORT (default: the node's address in --cluster).") var listen: String?
     @Option(help: "Applied log entries to retain for lagging followers.")

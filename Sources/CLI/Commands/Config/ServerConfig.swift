@@ -89,6 +89,6 @@ struct ServerConfig {
         var paths: [String] = zip(words, words.dropFirst()).filter { $0.0 == "--config" }.map(\.1)
         paths += words.filter { $0.hasPrefix("--config=") }.map { String($0.dropFirst("--config=".count)) }
         guard paths.count <= 1 else { throw ConfigError("--config", "give only one file") }
-        return try paths.first.map(ArgumentText.plain)
+        return try paths.first.map(ArgumentText.path)
     }
 }

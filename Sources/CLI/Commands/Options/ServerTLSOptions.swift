@@ -9,13 +9,13 @@ import Logging
 struct ServerTLSOptions: ParsableArguments {
     @Option(
         help: "Use TLS with ca.crt, node.crt and node.key (or tls.crt and tls.key) from this directory.",
-        transform: ArgumentText.plain)
+        transform: ArgumentText.path)
     var certsDir: String?
-    @Option(help: "PEM file with the CAs that sign node and client certificates.", transform: ArgumentText.plain)
+    @Option(help: "PEM file with the CAs that sign node and client certificates.", transform: ArgumentText.path)
     var tlsCa: String?
-    @Option(help: "PEM file with the server's certificate chain.", transform: ArgumentText.plain)
+    @Option(help: "PEM file with the server's certificate chain.", transform: ArgumentText.path)
     var tlsCert: String?
-    @Option(help: "PEM file with the server's private key.", transform: ArgumentText.plain)
+    @Option(help: "PEM file with the server's private key.", transform: ArgumentText.path)
     var tlsKey: String?
 
     var files: CertificateFiles? {

@@ -9,9 +9,9 @@ public struct DiffCommand: ReadingCommand {
         discussion:
             "Only user records are compared; engines, groups and sessions are ignored. Exit code 2 if they differ.")
 
-    @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: ArgumentText.plain)
+    @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: ArgumentText.path)
     var a: String
-    @Argument(help: "The store to compare it with.", transform: ArgumentText.plain) var b: String
+    @Argument(help: "The store to compare it with.", transform: ArgumentText.path) var b: String
     @OptionGroup var selected: SelectionOptions
     @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
     @OptionGroup var hex: HexOption

@@ -28,6 +28,6 @@ struct SelectionOptions: ParsableArguments {
 struct PathArgument: ParsableArguments {
     @Argument(
         help: "A snapshot, a backup, or the directory of a stopped node or a copy of one.",
-        transform: ArgumentText.plain)
+        transform: ArgumentText.path)
     var path: String
 }

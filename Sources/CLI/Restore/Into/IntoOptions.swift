@@ -15,7 +15,7 @@ package struct IntoOptions: ParsableArguments {
     @Option(help: "Rate limit in keys per second, 0.1 to 1000000000.") var rate: Double?
     @Option(
         help: "Progress file for resuming (default: the backup's path plus .restore-progress).",
-        transform: ArgumentText.plain)
+        transform: ArgumentText.path)
     var progress: String?
     @Option(help: "Fail after this many seconds without a response, 0.1 to 86400.") var timeout = 120.0
     @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
