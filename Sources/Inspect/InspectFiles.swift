@@ -21,6 +21,24 @@ package enum InspectFiles {
         return ([url.resolvingSymlinksInPath().path] + missing).joined(separator: "/")
     }
 
+    /// The nearest directory on the way to `path` that exists, and the missing ones below it.
+    static func ancestry(of path: String) -> (existing: String, missing: [String]) {
+        var current = path.hasPrefix("/") ? "/" : "./"
+        var (existing, missing) = (current, [String]())
+        for name in path.split(separator: "/") {
+            current += "\(name)/"
+            if fileExists(current) {
+                existing = current
+            } else if name == ".." {
+                // Later names may be directories that exist already.
+                break
+            } else {
+                missing.append(current)
+            }
+        }
+        return (existing, missing)
+    }
+
     /// Makes every file and directory below `path` durable, and `path` itself.
     static func syncTree(_ path: String) throws(EngineError) {
         for name in directoryEntries(path) ?? [] {

@@ -13,11 +13,11 @@ public enum OfflineCopy {
     /// Copies the directory in its engine's own form, for inspection or backup. No server runs on the copy.
     public static func checkpoint(from path: String, to copy: String) throws(EngineError) -> DirectoryIdentity {
         try checkIsOutside(copy, path)
-        let source = try NodeDirectory.openStopped(path)
+        let source = try openSource(path)
         if let place = source.identity.livesElsewhere {
             throw .mismatch("\(path) was converted to \(place); copy that directory")
         }
-        return try make(copy) { (path) throws(EngineError) in
+        return try make(copy, from: source) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: source.identity.engine)
             // Writing, although no row changes: RocksDB makes checkpoints only of what it has open for writing.
             let engine = try source.openEngine()
@@ -25,6 +25,17 @@ public enum OfflineCopy {
             try engine.close()
             try target.seal()
             return target.identity
+        }
+    }
+
+    /// Locking may create the file `LOCK`.
+    private static func openSource(_ path: String) throws(EngineError) -> NodeDirectory {
+        try FileOwner.preserving(in: path) { () throws(EngineError) in try NodeDirectory.openStopped(path) }
+    }
+
+    private static func transferIdentity(from source: NodeDirectory, to target: NodeDirectory) throws(EngineError) {
+        try FileOwner.preserving(in: source.path) { () throws(EngineError) in
+            try FileOwner.preserving(in: target.path) { () throws(EngineError) in try target.adopt(from: source) }
         }
     }
 
@@ -37,11 +48,11 @@ public enum OfflineCopy {
 
     /// Makes a node's directory beside its place and puts it there.
     private static func make<Result>(
-        _ destination: String, _ fill: (_ path: String) throws(EngineError) -> Result
+        _ destination: String, from source: NodeDirectory, _ fill: (_ path: String) throws(EngineError) -> Result
     ) throws(EngineError) -> Result {
-        let output = try UnfinishedOutput(destination)
+        let output = try UnfinishedOutput(destination, owner: .ofNode(source.path))
         do throws(EngineError) {
-            let result = try fill(output.path)
+            let result = try FileOwner.preserving(in: source.path) { () throws(EngineError) in try fill(output.path) }
             try InspectFiles.syncTree(output.path)
             try output.publish(last: NodeDirectory.identityName)
             return result
@@ -59,7 +70,7 @@ public enum OfflineCopy {
         from path: String, to other: String, engine kind: EngineKind, progress: (Progress) -> Void = { _ in }
     ) throws(EngineError) -> (identity: DirectoryIdentity, copied: Progress) {
         try checkIsOutside(other, path)
-        let source = try NodeDirectory.openStopped(path)
+        let source = try openSource(path)
         if let place = source.identity.movedTo {
             // The crash that left it so came between two renames: the new directory is complete.
             guard let moved = try NodeDirectory.identity(at: place), moved.isCopy == true, moved.engine == kind,
@@ -68,14 +79,14 @@ public enum OfflineCopy {
                 throw .mismatch("\(path) was converted to \(place); convert that directory")
             }
             let target = try NodeDirectory.openStopped(place)
-            try target.adopt(from: source)
+            try transferIdentity(from: source, to: target)
             return (target.identity, Progress())
         }
         guard kind != source.identity.engine else {
             throw .mismatch("\(path) is on \(kind) already; choose another engine")
         }
         guard kind != .memory else { throw .mismatch("the memory engine has no directory; choose another engine") }
-        let copied = try make(other) { (path) throws(EngineError) in
+        let copied = try make(other, from: source) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: kind)
             let copied = try copy(source, target, progress)
             try target.seal()
@@ -83,7 +94,7 @@ public enum OfflineCopy {
         }
         // From here on nothing is thrown away: repeating the command finishes what is left to do.
         let target = try NodeDirectory.openStopped(other)
-        if source.identity.isCopy != true { try target.adopt(from: source) }
+        if source.identity.isCopy != true { try transferIdentity(from: source, to: target) }
         return (target.identity, copied)
     }
 

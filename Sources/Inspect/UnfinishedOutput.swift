@@ -17,10 +17,18 @@ public final class UnfinishedOutput: Sendable {
     /// Where it is made.
     public let path: String
     private let work: UnfinishedWork
+    private let owner: FileOwner?
+    /// The directories that are created on the way to `destination`.
+    private let created: [String]
 
     /// Begins in a directory that doesn't exist yet, or is empty but for what a process left that was killed.
-    public init(_ destination: String) throws(EngineError) {
+    public convenience init(_ destination: String) throws(EngineError) { try self.init(destination, owner: nil) }
+
+    /// - Parameter owner: receives the output. The default is the owner of `destination`, if that exists.
+    init(_ destination: String, owner: FileOwner?) throws(EngineError) {
         try Self.checkIsFree(destination)
+        self.owner = owner ?? FileOwner(of: destination)
+        created = InspectFiles.ancestry(of: destination).missing
         self.destination = destination
         path = "\(destination)/\(Self.name)"
         work = UnfinishedWork(destination: destination, path: path)
@@ -50,7 +58,11 @@ public final class UnfinishedOutput: Sendable {
     ///
     /// - Parameter last: the file without which the rest is nothing.
     public func publish(last: String? = nil) throws(EngineError) {
-        do throws(EngineError) { try work.publish(last: last) } catch {
+        do throws(EngineError) {
+            try owner?.assignContents(of: path)
+            for directory in [destination] + created.reversed() { try owner?.assign(directory: directory) }
+            try work.publish(last: last)
+        } catch {
             work.discard()
             throw error
         }

@@ -20,7 +20,7 @@ public final class ForcedRecovery {
 
     /// Looks at a stopped node's directory; changes nothing in it.
     public init(_ path: String) throws(EngineError) {
-        directory = try NodeDirectory.openStopped(path)
+        directory = try FileOwner.preserving(in: path) { () throws(EngineError) in try NodeDirectory.openStopped(path) }
         let identity = directory.identity
         if let place = identity.movedTo { throw .mismatch("\(path) was converted to \(place); recover that directory") }
         if identity.isCopy == true {
@@ -99,6 +99,12 @@ public final class ForcedRecovery {
     ///   - time: Unix milliseconds.
     public func force(life: Incarnation, time: Milliseconds) throws(EngineError) -> RecoveryNote {
         if let refusal { throw .mismatch(refusal) }
+        return try FileOwner.preserving(in: directory.path) { () throws(EngineError) in
+            try rewrite(life: life, time: time)
+        }
+    }
+
+    private func rewrite(life: Incarnation, time: Milliseconds) throws(EngineError) -> RecoveryNote {
         if let unfinished {
             try directory.renew(incarnation: unfinished.life.description)
             return unfinished

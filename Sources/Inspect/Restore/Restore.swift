@@ -28,7 +28,8 @@ public enum Restore {
     public static func run(
         _ backup: Backup, _ plan: RestorePlan, to directory: String, progress: (Progress) -> Void = { _ in }
     ) throws(EngineError) -> Progress {
-        let output = try UnfinishedOutput(directory)
+        let output = try UnfinishedOutput(
+            directory, owner: FileOwner(of: InspectFiles.ancestry(of: directory).existing))
         do throws(EngineError) {
             let done = try fill(backup, plan, output.path, progress)
             try InspectFiles.syncTree(output.path)

@@ -1,4 +1,5 @@
 import Engines
+import FlotillaInspect
 import FlotillaOpenSSL
 import FlotillaTLS
 import FoundationEssentials
@@ -36,9 +37,12 @@ enum CertificateWriter {
         let file: Int32 = open(staged, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard file >= 0 else { throw failure(path) }
         defer { close(file) }
+        let owner = FileOwner(of: fileExists(path) ? path : parent(of: path))
         // A short write sets no error.
         errno = ENOSPC
-        guard write(file, text, text.utf8.count) == text.utf8.count, fsync(file) == 0 else {
+        guard owner?.assign(descriptor: file) != false, write(file, text, text.utf8.count) == text.utf8.count,
+            fsync(file) == 0
+        else {
             defer { unlink(staged) }
             throw failure(path)
         }
