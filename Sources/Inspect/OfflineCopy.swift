@@ -1,4 +1,5 @@
 public import Engines
+internal import RaftLog
 
 /// Copies of a stopped node's directory.
 public enum OfflineCopy {
@@ -106,6 +107,15 @@ public enum OfflineCopy {
         let view = try from.snapshot()
         defer { view.close() }
         let families = try from.families()
+        if source.identity.hasJoined == true,
+            let layout = try FamilyTable.layout(of: source.identity.groupId, in: view),
+            let quarantine = try Quarantine(layout, in: view)
+        {
+            view.close()
+            try to.close()
+            try from.close()
+            throw quarantine.refusal(for: source.path, remedy: "start the node and wait for the repair, or replace it")
+        }
         var copied = Progress(familiesTotal: families.count)
         for family in families {
             let staging = try target.staging.make("family")

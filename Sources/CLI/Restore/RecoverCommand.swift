@@ -21,6 +21,8 @@ public struct RecoverCommand: ParsableCommand {
 
     @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var db: String
     @Flag(help: "Make the node the only member. Acknowledged writes may be lost.") var forceNewMembership = false
+    @Flag(help: "Serve quarantined shards as they are. Their keys may be missing or wrong.") var acceptDamage: Bool =
+        false
 
     public init() {}
 
@@ -42,7 +44,7 @@ public struct RecoverCommand: ParsableCommand {
             var random = SystemRandomNumberGenerator()
             return try recovery.force(
                 life: Incarnation(high: random.next(), low: random.next()),
-                time: Milliseconds(Date().timeIntervalSince1970 * 1000))
+                time: Milliseconds(Date().timeIntervalSince1970 * 1000), acceptsDamage: acceptDamage)
         }
         try StandardOutput.confirm(RecoveryText.done(recovery, done).joined(separator: "\n"))
     }
@@ -92,6 +94,10 @@ enum RecoveryText {
                 \(group.unapplied[0].index) on, are in the log and not known to be committed. They will be \
                 applied, although their clients may have seen an unknown outcome.
                 """)
+        }
+        if let quarantine = recovery.quarantine {
+            lines.append(
+                "  - \(quarantine.warning(for: recovery.directory.path)). Recovering it needs --accept-damage.")
         }
         for name in recovery.missing {
             lines.append(

@@ -15,6 +15,7 @@ public final class ForcedRecovery {
     public let missing: [String]
     /// Shards by state, in words; empty for a controller.
     public let shards: [String]
+    package let quarantine: Quarantine?
 
     public var identity: DirectoryIdentity { directory.identity }
 
@@ -39,6 +40,7 @@ public final class ForcedRecovery {
         }
         group = try GroupRecovery(layout, id: ReplicaID(identity.nodeId), incarnation: incarnation, in: view)
         notes = try layout.recoveries(in: view)
+        quarantine = try Quarantine(layout, in: view)
         if group.obstacle == nil {
             // Families that the entries would make get numbers that no family has.
             var number = (try engine.families().map(\.rawValue).max() ?? 0) + 1
@@ -97,8 +99,16 @@ public final class ForcedRecovery {
     /// - Parameters:
     ///   - life: a new incarnation, drawn for this.
     ///   - time: Unix milliseconds.
-    public func force(life: Incarnation, time: Milliseconds) throws(EngineError) -> RecoveryNote {
+    ///   - acceptsDamage: serve quarantined shards as they are. Otherwise a replica that has any is refused.
+    public func force(life: Incarnation, time: Milliseconds, acceptsDamage: Bool = false) throws(EngineError)
+        -> RecoveryNote
+    {
         if let refusal { throw .mismatch(refusal) }
+        if let quarantine, unfinished == nil, !acceptsDamage {
+            throw quarantine.refusal(
+                for: directory.path,
+                remedy: "recover another node, restore a backup, or give --accept-damage to serve this copy as it is")
+        }
         return try FileOwner.preserving(in: directory.path) { () throws(EngineError) in
             try rewrite(life: life, time: time)
         }
@@ -119,7 +129,10 @@ public final class ForcedRecovery {
             ? try group.recover(ControllerMachine(), life: life, time: time, in: &batch)
             : try group.recover(GroupMachine(), life: life, time: time, in: &batch)
         if identity.role != "controller" { try KeyVersions.advanceAfterRecovery(group.layout, in: &batch) }
-        try engine.write(batch.batch, durability: .synced)
+        // No replica is left to repair or verify this one.
+        var writes = batch.batch
+        for name in try ReplicaMarks(group.layout, in: view).names { group.layout.deleteStaged(name, in: &writes) }
+        try engine.write(writes, durability: .synced)
         view.close()
         // Families that the batch unmapped are swept when the node starts.
         try engine.close()

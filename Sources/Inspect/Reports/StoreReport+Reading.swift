@@ -50,6 +50,7 @@ extension GroupReport {
                     standing: $0.standing.text)
             })
         if group.hasLog {
+            report.quarantined = try group.quarantine()?.names
             report.term = rows.hardState.term
             report.vote = rows.hardState.vote?.rawValue
             report.log = try logRange(group, base: Position(rows.base), progress)

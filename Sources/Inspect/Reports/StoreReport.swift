@@ -102,6 +102,8 @@ public struct GroupReport: Encodable, Sendable {
     public var shards: [ShardReport]?
     public var staged: [StagedReport]?
     public var decisions: [DecisionReport]?
+    /// The damaged parts that await repair, as "metadata" or "shard/NUMBER"; `nil` if there are none.
+    public var quarantined: [String]?
     // Of the controller.
     public var map: ShardMapReport?
 }

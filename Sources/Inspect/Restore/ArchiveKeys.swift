@@ -165,7 +165,7 @@ extension UserShard {
 
 extension InspectedStore {
     /// The controller's newest map; `nil` without a controller.
-    fileprivate func shardMap() throws(EngineError) -> ShardMap? {
+    func shardMap() throws(EngineError) -> ShardMap? {
         for group in groups where group.isController {
             return try ControllerMachine.map(number: nil, layout: group.layout, in: group.view)
         }

@@ -36,13 +36,27 @@ public enum ArchiveMaker {
         _ progress: ReadProgress = ReadProgress()
     ) throws(EngineError) -> ArchiveManifest {
         var clusterId: String?
+        var map: ShardMap?
+        var records: [(path: String, record: BootstrapRecord)] = []
         for path in paths {
-            let id = try open(path, out, progress).clusterId()
-            guard let id else { throw .mismatch("\(path) belongs to no cluster yet; its node has never been a member") }
+            let store = try open(path, out, progress)
+            if map == nil { map = try store.shardMap() }
+            for group in store.groups {
+                if let record = try group.layout.bootstrapRecord(in: group.view) { records.append((path, record)) }
+            }
+            guard let id = try store.clusterId() else {
+                throw .mismatch("\(path) belongs to no cluster yet; its node has never been a member")
+            }
             if let clusterId, clusterId != id {
                 throw .mismatch("\(path) belongs to cluster \(id), but \(paths[0]) to cluster \(clusterId)")
             }
             clusterId = id
+        }
+        for (path, record) in records {
+            guard let known = map?.groups[record.gid]?.identity, !known.isEmpty, known != record.hash else { continue }
+            throw .mismatch(
+                "group \(record.gid) was re-bootstrapped, and \(path) does not hold the data that the shard map "
+                    + "refers to; give the directory of a node that served the group")
         }
         let manifest = ArchiveManifest(
             kind: .backup, clusterId: clusterId ?? "", createdAtMs: createdAtMs, madeBy: madeBy)
@@ -60,6 +74,9 @@ public enum ArchiveMaker {
         _ path: String, _ out: String, _ progress: ReadProgress
     ) throws(EngineError) -> InspectedStore {
         let store = try InspectedStore(path, progress)
+        for group in store.groups {
+            if let quarantine = try group.quarantine() { throw quarantine.refusal(for: path) }
+        }
         try store.checkPages(progress)
         guard store.kind == .directory else {
             throw .mismatch("\(path) is a \(store.kind.rawValue) already; name the directory of a stopped node")

@@ -122,7 +122,7 @@ extension StoreVerifier {
         }
         let marks: ReplicaMarks = ReplicaMarks(staged: rows.staged)
         for scope in marks.quarantined.keys.sorted() {
-            damage("\(scope) of \(group.title)", "it differs from the other replicas; start the node to repair it")
+            damage("\(scope) of \(group.title)", "it is quarantined as damaged; start the node to repair it")
         }
         for (name, staged) in rows.staged.sorted(by: { $0.key < $1.key }) where !marks.names.contains(name) {
             guard let shard = StagedShard.shard(ofName: name), let note = try? StagedShard(encoded: staged.note) else {

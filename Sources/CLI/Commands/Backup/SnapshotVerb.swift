@@ -108,6 +108,7 @@ struct SnapshotVerb: AsyncParsableCommand {
                     try OfflineCopy.checkpoint(from: from, to: to)
                 }
             }
+            for warning in (try? InspectedStore(to))?.quarantineWarnings ?? [] { note("flotilla: warning: \(warning)") }
             try StandardOutput.confirm("\(to): a copy of \(identity.summary)")
         }
     }

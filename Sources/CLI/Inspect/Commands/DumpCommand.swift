@@ -18,6 +18,7 @@ public struct DumpCommand: ReadingCommand {
 
     @OptionGroup var place: PathArgument
     @Option(help: "json, csv or resp.") var format: DumpFormat = .json
+    @Flag(help: "Also export quarantined shards, whose keys may be missing or wrong.") var acceptDamage: Bool = false
     @OptionGroup var selected: SelectionOptions
     @OptionGroup var hex: HexOption
     @OptionGroup var limits: ReadingLimits
@@ -29,6 +30,11 @@ public struct DumpCommand: ReadingCommand {
     func read(_ worker: Worker) throws {
         let selection = try selected.selection(hex)
         let store = try worker.open(place.path)
+        for group in try store.groups(selection.gid) where !acceptDamage {
+            guard let quarantine = try group.quarantine(), quarantine.affects(selection.shard) else { continue }
+            throw quarantine.refusal(
+                for: store.path, remedy: "use another replica, choose an intact --shard, or give --accept-damage")
+        }
         let shards: [UserShard] = try worker.shards(of: store, selection)
         let hasTypes: Bool = try format == .csv && shards.contains { try $0.hasHadCollections() }
         if format == .csv { try worker.output.write(hasTypes ? "key,value,shard,type\n" : "key,value,shard\n") }

@@ -53,6 +53,7 @@ struct StoreText {
                 ("applied", "\(group.applied.index), term \(group.applied.term)"),
                 ("log time", group.logTimeMs == 0 ? "none yet" : Self.time(group.logTimeMs)),
                 ("log", group.log.map(log)),
+                ("quarantined", group.quarantined?.joined(separator: ", ")),
                 ("members", "\(group.members.count), as of entry \(group.membershipIndex)"),
             ], indent: "  ")
         text += members(group)

@@ -88,6 +88,7 @@ final class Worker {
     /// Opens a store; the error beside a running server names what to do instead.
     func open(_ path: String) throws(EngineError) -> InspectedStore {
         let store = try InspectedStore(path, progress)
+        for warning in store.quarantineWarnings { note("flotilla: warning: \(warning)") }
         expect(bytes: store.bytesEstimate)
         return store
     }
