@@ -47,6 +47,9 @@ public final class ArchiveKeys {
     public let archive: Archive
     /// What a reader should know about the choice of shards.
     public private(set) var notes: [String] = []
+    package let placement: ArchivePlacement
+    /// `nil` if all shards are read.
+    package let selectedShards: Set<ShardID>?
 
     private let store: InspectedStore
     private let shards: [UserShard]
@@ -56,7 +59,11 @@ public final class ArchiveKeys {
     private var place = 0
 
     /// Opens an archive; `prefix` chooses among its keys. A directory is refused: nothing vouches for its rows.
-    public init(_ path: String, prefix: [UInt8] = []) throws(EngineError) {
+    public convenience init(_ path: String, prefix: [UInt8] = []) throws(EngineError) {
+        try self.init(path, prefix: prefix, selection: .all)
+    }
+
+    package init(_ path: String, prefix: [UInt8], selection: ShardSelection) throws(EngineError) {
         let store = try InspectedStore(path)
         guard let archive = store.archive else {
             throw .mismatch(
@@ -66,12 +73,16 @@ public final class ArchiveKeys {
         self.archive = archive
         self.store = store
         self.prefix = prefix
-        shards = try store.userShards()
+        placement = try ArchivePlacement(store)
+        let selected = try placement.shards(in: selection)
+        selectedShards = selected
+        shards = try store.userShards().filter { selected?.contains($0.shard) != false }
+        if let selected { notes.append("restoring only shards \(ShardSelection.list(selected))") }
         for shard in shards where shard.isFrozen {
             notes.append(
                 "\(shard.group.title) had frozen shard \(shard.shard) for a migration; reading the frozen copy")
         }
-        if archive.manifest.kind == .backup, let map = try store.shardMap() {
+        if selected == nil, archive.manifest.kind == .backup, let map = try store.shardMap() {
             var held = Set(shards.map(\.shard))
             // A shard that migrated while empty has a record but no family.
             for group in try store.groups(nil) where !group.isController {

@@ -4,7 +4,6 @@ import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
 internal import FlotillaDataModel
-import FlotillaInspect
 import FlotillaRestoreCommands
 internal import Keyspace
 import RaftLog
@@ -46,8 +45,8 @@ private struct LiveCluster: KeyDestination {
         controller = ControllerClient(endpoints: endpoints, deadline: Self.controllerDeadline, security: security)
     }
 
-    func clusterID() async throws(DestinationError) -> String {
-        do throws(ClientError) { return BytesText.hex(try await controller.query().map.clusterID) } catch {
+    func shardMap() async throws(DestinationError) -> ShardMap {
+        do throws(ClientError) { return try await controller.query().map } catch {
             throw DestinationError(error)
         }
     }

@@ -1,6 +1,7 @@
 package import ArgumentParser
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
+internal import Keyspace
 
 extension ExistingKeys: ExpressibleByArgument {}
 
@@ -10,6 +11,10 @@ package struct IntoOptions: ParsableArguments {
     @Option(help: "Prefix to add to every key (\\xNN escapes a byte).") var prefix: String?
     @Flag(help: "Restore keys under their original names.") var inPlace = false
     @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @Option(help: "Restore only the shards that these groups own in the backup, GID,…", transform: Self.list)
+    var onlyGroup: [[GroupID]] = []
+    @Option(help: "Restore only these shards of the backup, SHARD,…", transform: Self.list)
+    var onlyShard: [[ShardID]] = []
     @Option(help: "How to treat existing keys: overwrite or keep.")
     var existing = ExistingKeys.overwrite
     @Option(help: "Rate limit in keys per second, 0.1 to 1000000000.") var rate: Double?
@@ -25,11 +30,20 @@ package struct IntoOptions: ParsableArguments {
 
     package var endpoints: [String] { commaList(into ?? "") }
 
+    @Sendable private static func list<ID: ExpressibleByArgument>(_ text: String) throws -> [ID] {
+        let words = commaList(text)
+        let ids = words.compactMap { ID(argument: $0) }
+        guard !ids.isEmpty, ids.count == words.count else { throw ValidationError("give numbers separated by commas") }
+        return ids
+    }
+
     /// The first option that was given though `--into` wasn't.
     var stray: String? {
         if prefix != nil { return "--prefix" }
         if inPlace { return "--in-place" }
         if onlyPrefix != nil { return "--only-prefix" }
+        if !onlyGroup.isEmpty { return "--only-group" }
+        if !onlyShard.isEmpty { return "--only-shard" }
         if rate != nil { return "--rate" }
         if progress != nil { return "--progress" }
         if existing != .overwrite { return "--existing" }
@@ -45,6 +59,9 @@ package struct IntoOptions: ParsableArguments {
                 "Give --prefix P to prefix every key, or --in-place to keep the original names.")
         }
         if !typed.isEmpty, inPlace { throw ValidationError("Give --prefix or --in-place, not both.") }
+        if !onlyGroup.isEmpty, !onlyShard.isEmpty {
+            throw ValidationError("Give --only-group or --only-shard, not both.")
+        }
         if let rate { try require("--rate", rate, in: 0.1...1e9, "keys per second") }
         try require("--timeout", timeout, in: ArgumentLimits.seconds, "seconds")
     }
@@ -55,6 +72,8 @@ package struct IntoOptions: ParsableArguments {
         var request = IntoRequest(archive: path, progressPath: progress ?? "\(path).restore-progress")
         request.prefix = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
         request.onlyPrefix = BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? ""))
+        if !onlyGroup.isEmpty { request.selection = .groups(Set(onlyGroup.joined())) }
+        if !onlyShard.isEmpty { request.selection = .shards(Set(onlyShard.joined())) }
         request.existing = existing
         request.rate = rate
         request.patience = .seconds(timeout)

@@ -15,13 +15,19 @@ package struct IntoProgress: Equatable {
         var prefix: [UInt8]
         var onlyPrefix: [UInt8]
         var existing: ExistingKeys
+        /// Sorted; `nil` for all shards.
+        var onlyShards: [ShardID]?
 
-        package init(seal: String, clusterID: String, prefix: [UInt8], onlyPrefix: [UInt8], existing: ExistingKeys) {
+        package init(
+            seal: String, clusterID: String, prefix: [UInt8], onlyPrefix: [UInt8], existing: ExistingKeys,
+            onlyShards: [ShardID]? = nil
+        ) {
             self.seal = seal
             self.clusterID = clusterID
             self.prefix = prefix
             self.onlyPrefix = onlyPrefix
             self.existing = existing
+            self.onlyShards = onlyShards
         }
     }
 
@@ -55,6 +61,8 @@ package struct IntoProgress: Equatable {
             difference =
                 job.onlyPrefix.isEmpty
                 ? "covers all keys" : "covers the keys under \"\(BytesText.escaped(job.onlyPrefix))\""
+        } else if other.onlyShards != job.onlyShards {
+            difference = job.onlyShards.map { "covers shards \(ShardSelection.list($0))" } ?? "covers all shards"
         } else if other.existing != job.existing {
             difference = "has --existing \(job.existing)"
         } else {
@@ -90,10 +98,11 @@ extension IntoProgress {
         var kept: UInt64
         var lastShard: ShardID?
         var lastKeyBase64: Data?
+        var onlyShards: [ShardID]?
     }
 
     private static let name = "flotilla-restore"
-    static let formatNewest = 1
+    static let formatNewest = 2
     private static let bytesMax = 1 << 20
 
     /// A line with the format, and length and checksum of what follows; then an object in JSON.
@@ -102,12 +111,15 @@ extension IntoProgress {
             archive: archivePath, seal: job.seal, clusterId: job.clusterID, prefixBase64: Data(job.prefix),
             onlyPrefixBase64: Data(job.onlyPrefix), existing: job.existing, keysTotal: keysTotal,
             bytesTotal: bytesTotal, keys: answered.keys, bytes: answered.bytes, kept: answered.kept,
-            lastShard: answered.last?.shard, lastKeyBase64: answered.last.map { Data($0.key) })
+            lastShard: answered.last?.shard, lastKeyBase64: answered.last.map { Data($0.key) },
+            onlyShards: job.onlyShards)
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         guard let data = try? encoder.encode(row) else { throw .unsupported("encoding the progress of a restore") }
         let body = Array(data) + [10]
-        return Array("\(Self.name) \(Self.formatNewest) \(body.count) \(crc32c(body))\n".utf8) + body
+        // A build that ignores `onlyShards` must not resume from this position.
+        let format = job.onlyShards == nil ? 1 : 2
+        return Array("\(Self.name) \(format) \(body.count) \(crc32c(body))\n".utf8) + body
     }
 
     package init(encoded bytes: [UInt8], _ path: String) throws(EngineError) {
@@ -119,7 +131,7 @@ extension IntoProgress {
         guard words.count >= 2, words[0] == Self.name, let format = Int(words[1]) else {
             throw .mismatch("\(path) is not a restore progress file; give another file with --progress")
         }
-        guard format == Self.formatNewest else {
+        guard (1...Self.formatNewest).contains(format) else {
             throw .mismatch(
                 """
                 \(path) has format \(format), but this build supports format \(Self.formatNewest); resume with \
@@ -132,7 +144,7 @@ extension IntoProgress {
         else { throw .mismatch("\(path) is damaged; \(remedy)") }
         job = Job(
             seal: row.seal, clusterID: row.clusterId, prefix: Array(row.prefixBase64),
-            onlyPrefix: Array(row.onlyPrefixBase64), existing: row.existing)
+            onlyPrefix: Array(row.onlyPrefixBase64), existing: row.existing, onlyShards: row.onlyShards)
         archivePath = row.archive
         keysTotal = row.keysTotal
         bytesTotal = row.bytesTotal

@@ -13,6 +13,7 @@ package struct IntoRequest: Sendable {
     package var prefix: [UInt8] = []
     /// Only the archive's keys that begin so.
     package var onlyPrefix: [UInt8] = []
+    package var selection: ShardSelection = .all
     package var existing = ExistingKeys.overwrite
     /// Keys a second.
     var rate: Double?
@@ -103,19 +104,22 @@ package struct IntoRun {
                 throw .mismatch(
                     "\(request.progressPath) is inside the archive, which must not change; give --progress FILE")
             }
-            return try ArchiveKeys(request.archive, prefix: request.onlyPrefix)
+            return try ArchiveKeys(request.archive, prefix: request.onlyPrefix, selection: request.selection)
         }
         for note in keys.notes { say("note: \(note)") }
-        let clusterID = try await patiently { () async throws(DestinationError) in try await destination.clusterID() }
+        let map = try await patiently { () async throws(DestinationError) in try await destination.shardMap() }
+        let clusterID = BytesText.hex(map.clusterID)
         let job = IntoProgress.Job(
             seal: keys.archive.seal, clusterID: clusterID, prefix: request.prefix, onlyPrefix: request.onlyPrefix,
-            existing: request.existing)
+            existing: request.existing, onlyShards: keys.selectedShards?.sorted())
         let found = try engine { () throws(EngineError) in try IntoProgress.load(request.progressPath) }
         if let refusal = found?.refusal(for: job, request.progressPath) {
             throw IntoError(Exit.failed.rawValue, refusal)
         }
         if let found {
             say("resuming after \(found.answered.keys) of \(found.keysTotal) keys (\(request.progressPath))")
+        } else if case .groups(let gids) = request.selection, request.prefix.isEmpty {
+            try engine { () throws(EngineError) in try keys.placement.checkUnchanged(gids, in: map) }
         }
         var progress = if let found { found } else { try await begin(job, keys) }
         try await put(keys, &progress)
@@ -163,7 +167,7 @@ package struct IntoRun {
             say(
                 """
                 note: the cluster holds keys under "\(BytesText.escaped(under))" already, first \
-                "\(BytesText.escaped(there))"; keys that are also in the archive 
+                "\(BytesText.escaped(there))"; keys that are being restored 
                 """
                     + (request.existing == .overwrite ? "will be overwritten" : "keep their values"))
         }

@@ -1,9 +1,9 @@
 package import FlotillaDataModel
+package import Keyspace
 
 /// Where keys are put: a live cluster, or a test's stand-in for one.
 package protocol KeyDestination: Sendable {
-    /// The cluster's id in 32 hexadecimal digits.
-    func clusterID() async throws(DestinationError) -> String
+    func shardMap() async throws(DestinationError) -> ShardMap
     /// The first key that begins with a prefix; `nil` if there is none.
     func firstKey(withPrefix prefix: [UInt8]) async throws(DestinationError) -> [UInt8]?
     /// - Parameter end: when the key ends, in Unix milliseconds; `nil`: it doesn't.
