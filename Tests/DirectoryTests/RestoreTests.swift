@@ -259,4 +259,21 @@ import Testing
             #expect(plan.command(away, in: "new").hasSuffix("--engine lmdb --insecure"))
         }
     }
+
+    @Test(arguments: [false, true]) func commandsForHostNamesListenAndDefaultToTLS(isInsecure: Bool) throws {
+        try withTemporaryDirectory { root in
+            let cluster = try SmallCluster(root)
+            try cluster.backup(to: "\(root)/backup")
+            try cluster.close()
+            var (target, random) = (Self.target, SplitMix64(seed: 1))
+            target.groups[101] = ["db1:1201"]
+            target.isInsecure = isInsecure
+            let plan = try RestorePlan(Backup(Archive("\(root)/backup")), target, random: &random)
+            let commands = plan.nodes.map { plan.command($0, in: "new") }
+            #expect(commands.last?.contains("--listen 0.0.0.0:1201") == true)
+            #expect(commands.count { $0.contains("--listen") } == 1)
+            #expect(commands.count { $0.contains("--insecure") } == (isInsecure ? 1 : 0))
+            #expect(commands.allSatisfy { $0.contains("--certs-dir") != isInsecure })
+        }
+    }
 }

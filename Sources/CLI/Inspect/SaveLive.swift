@@ -20,12 +20,13 @@ public final class SaveLive {
     ///   - madeBy: the program and its version.
     public init(
         _ kind: ArchiveManifest.Kind, out: String, clusterId: String, rate: TransferRate,
-        since earlier: EarlierArchive? = nil, madeBy: String
+        since earlier: EarlierArchive? = nil, usesTLS: Bool? = nil, madeBy: String
     ) throws(EngineError) {
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         self.out = out
-        writer = try ArchiveWriter(
-            out, ArchiveManifest(kind: kind, clusterId: clusterId, createdAtMs: now, madeBy: madeBy))
+        var manifest = ArchiveManifest(kind: kind, clusterId: clusterId, createdAtMs: now, madeBy: madeBy)
+        manifest.usesTls = usesTLS
+        writer = try ArchiveWriter(out, manifest)
         let bar = bar
         pull = ArchivePull(into: writer, rate: rate, since: earlier) { progress in
             bar.total = progress.bytesTotal

@@ -13,6 +13,7 @@ package struct NewClusterOptions: ParsableArguments {
     @Option(help: "Addresses of the new controller nodes, HOST:PORT,…") var controllers: String?
     @Option(help: "Addresses of a group's new nodes, GID=HOST:PORT,…; once for each group of the backup.")
     var group: [String] = []
+    @Flag(help: "Print start commands without TLS.") var insecure: Bool = false
 
     package init() {}
 
@@ -20,6 +21,7 @@ package struct NewClusterOptions: ParsableArguments {
     var stray: String? {
         if engine != nil { return "--engine" }
         if controllers != nil { return "--controllers" }
+        if insecure { return "--insecure" }
         return group.isEmpty ? nil : "--group"
     }
 
@@ -44,8 +46,10 @@ package struct NewClusterOptions: ParsableArguments {
                 throw ValidationError("Group \(gid) is named twice.")
             }
         }
-        return RestoreTarget(
+        var target = RestoreTarget(
             controllers: try addressList(controllers, "--controllers"), groups: groups, engines: engines)
+        target.isInsecure = insecure
+        return target
     }
 
     func run(from path: String, to out: String) throws {

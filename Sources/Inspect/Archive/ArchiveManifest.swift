@@ -95,6 +95,8 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
     public var madeBy: String
     /// Of a backup: the shard map under which it was taken.
     public var configNumber: UInt64?
+    /// Of a live backup: whether it was taken over TLS. `nil` if that is unknown.
+    public var usesTls: Bool?
     /// Ordered by gid.
     public var groups: [Group]
 

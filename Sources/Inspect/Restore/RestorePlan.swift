@@ -13,6 +13,8 @@ public struct RestoreTarget: Sendable, Equatable {
     public var groups: [GroupID: [String]]
     /// Taken in turn by the nodes of each group.
     public var engines: [EngineKind]
+    /// The nodes will run without TLS, whatever the original cluster used.
+    public var isInsecure: Bool = false
 
     public init(controllers: [String], groups: [GroupID: [String]], engines: [EngineKind]) {
         self.controllers = controllers
@@ -45,7 +47,7 @@ public struct RestorePlan: Sendable {
     /// By gid; the controller's is 0.
     public let records: [GroupID: BootstrapRecord]
     public let map: ShardMap
-    /// The backup has authentication enabled, so its nodes need certificates.
+    /// The start commands name certificates.
     private let needsTLS: Bool
 
     /// - Parameter random: draws the incarnations of the nodes.
@@ -54,7 +56,7 @@ public struct RestorePlan: Sendable {
     ) throws(EngineError) {
         try Self.check(backup, target)
         self.target = target
-        needsTLS = try AuthPolicy(of: backup.controller.header).isEnabled
+        needsTLS = try Self.needsTLS(backup, target)
         var nodes: [Node] = []
         var records: [GroupID: BootstrapRecord] = [:]
         /// The founders of a group begin where its state is: any later change of members has a higher index.
@@ -82,6 +84,17 @@ public struct RestorePlan: Sendable {
         self.nodes = nodes
         self.records = records
         map = backup.map.restored(clusterID: clusterID, records: records.values.filter { $0.gid != .controller })
+    }
+
+    private static func needsTLS(_ backup: Backup, _ target: RestoreTarget) throws(EngineError) -> Bool {
+        if try AuthPolicy(of: backup.controller.header).isEnabled {
+            guard target.isInsecure else { return true }
+            throw .mismatch("the backup has authentication enabled, which needs TLS; omit --insecure")
+        }
+        let isExposed = (target.controllers + target.groups.values.joined()).contains {
+            Address($0)?.isLoopback != true
+        }
+        return !target.isInsecure && (backup.archive.manifest.usesTls ?? isExposed)
     }
 
     private static func check(_ backup: Backup, _ target: RestoreTarget) throws(EngineError) {
@@ -127,15 +140,17 @@ public struct RestorePlan: Sendable {
 
     /// What a reader should know, and nothing is wrong with.
     public var notes: [String] {
-        records.sorted { $0.key < $1.key }.compactMap { gid, record in
-            let count = record.membership.voters.count
-            guard count % 2 == 0 else { return nil }
-            let owner = gid == 0 ? "the controller" : "group \(gid)"
-            return """
-                \(owner) has \(count) nodes, which tolerate no more failures than \(count - 1) nodes: \
-                \((count - 1) / 2)
-                """
-        }
+        let tls = needsTLS ? ["the commands use TLS; set FLOTILLA_CERTS_DIR to each host's node certificates"] : []
+        return tls
+            + records.sorted { $0.key < $1.key }.compactMap { gid, record in
+                let count = record.membership.voters.count
+                guard count % 2 == 0 else { return nil }
+                let owner = gid == 0 ? "the controller" : "group \(gid)"
+                return """
+                    \(owner) has \(count) nodes, which tolerate no more failures than \(count - 1) nodes: \
+                    \((count - 1) / 2)
+                    """
+            }
     }
 
     /// The command that starts a node whose directory lies in `directory`.
@@ -145,6 +160,10 @@ public struct RestorePlan: Sendable {
         words += ["--id", "\(node.id)", "--cluster", addresses.joined(separator: ",")]
         if node.gid != 0 { words += ["--controllers", target.controllers.joined(separator: ",")] }
         words += ["--db", Self.quoted("\(directory)/\(node.name)"), "--engine", "\(node.engine)"]
+        // A node cannot bind to a host name.
+        if let address = Address(node.address), !address.isIPv4, !address.host.contains(":") {
+            words += ["--listen", "0.0.0.0:\(address.port)"]
+        }
         if needsTLS {
             words += ["--certs-dir", "\"$FLOTILLA_CERTS_DIR\""]
         } else if Address(node.address)?.isLoopback != true {

@@ -41,7 +41,7 @@ struct LiveBackup: Sendable {
             do {
                 try await settle(client, hold)
                 let save = try SaveLive(
-                    .backup, out: out, clusterId: clusterId, rate: rate, since: earlier,
+                    .backup, out: out, clusterId: clusterId, rate: rate, since: earlier, usesTLS: security.usesTLS,
                     madeBy: "flotilla \(ServerVersion.current)")
                 do {
                     try await copy(to: save, clusterID, hold)
