@@ -90,7 +90,7 @@ def power_cycle_first_host(network, operator, cluster, writers):
     operator.run("until flotilla health; do sleep 0.5; done")
 
 
-@check(["rocksdb"], slow="it installs the package on four hosts")
+@check(["rocksdb"], slow="it installs the package on five hosts")
 def deployment_guide_runs_on_three_hosts(engine):
     with HostNetwork() as network:
         for host in ("db1", "db2", "db3"):
@@ -124,8 +124,16 @@ def deployment_guide_runs_on_three_hosts(engine):
             require(all(contents[f"user:{n}"] == f"name {n}" for n in range(1, 1001)), "imported keys differ")
             operator.follow("Back up")
             cluster.run("kv", "put", "user:7", "after the backup")
+            for host in network.hosts:
+                network.ssh(host, "systemctl stop flotilla-group@101 && rm -r /var/lib/flotilla/group-101")
             operator.follow("Restore")
             require(cluster.contents() == contents, "the restored keys differ")
+
+            cluster.run("kv", "put", "user:7", "after the restore")
+            network.destroy("db1")
+            network.create("db1")
+            operator.run("install_host db1\n" + dict(sections("deploy.md"))["Restore"])
+            require(cluster.contents() == contents, "the keys differ after a second restore with a new host")
             require(not operator.sections, "the guide has untested sections")
         finally:
             operator.close()
