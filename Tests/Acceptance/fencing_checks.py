@@ -118,6 +118,26 @@ def fencing_discards_the_copy_of_a_force_aborted_target(engine):
         require(versions[0] < versions[1] < versions[2], f"versions do not increase: {versions}")
 
 
+@check(["rocksdb"], waits=True)
+def fencing_redirects_clients_of_a_force_aborted_target(engine):
+    held = {"FLOTILLA_FAILPOINTS": "before-collect=60000"}
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=True).up(held) as cluster:
+        [source], [target] = cluster.group(100), cluster.group(101)
+        cluster.run("kv", "put", "k", "old")
+        cluster.move(0, 101)
+        wait_for("the activation", lambda: cluster.query()["shards"] == [101])
+        target.kill()
+        cluster.run("controller", "move", "0", "--force-abort", "--accept-loss")
+        target.start()
+        wait_for("the frozen copy", lambda: cluster.status(101)[0]["shards"][0]["state"] == "BePulling")
+        # The fence redirects clients for up to 100 ms after the freeze.
+        time.sleep(0.5)
+        with Line(target.resp_port) as line:
+            for words in (["GET", "k"], ["SET", "k", "v"], ["BRPOP", "k", "1"], ["EVAL", "return redis.call('GET', KEYS[1])", "1", "k"]):
+                reply = line.ask(*words)
+                require(re.fullmatch(rb"-MOVED \d+ 127.0.0.1:%d" % source.resp_port, reply), f"{words}: {reply}")
+
+
 @check(["rocksdb"])
 def watch_on_an_absent_key_sees_a_set_and_delete(engine):
     with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:

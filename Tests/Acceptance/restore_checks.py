@@ -261,3 +261,55 @@ def a_survivor_that_slept_through_a_move_does_not_serve_the_shard(engine):
             except rpc.Refused:
                 continue  # it says that it doesn't serve the shard, which is as good
             require(result.get.value != b"before", f"the survivor answers {key} with {result.get.value!r}")
+
+
+@check(["sqlite"], waits=True)
+def restored_group_refuses_an_empty_directory(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=4, secure=True).up() as cluster:
+        keys = {f"key{number}": "v" for number in range(40)}
+        cluster.put_many(list(keys.items()))
+        archive, restored = f"{cluster.path}/backup", f"{cluster.path}/restored"
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
+        stop(cluster.nodes)
+        code, commands, err = restore(archive, restored, cluster, engine)
+        require(code == 0, err)
+        for node in cluster.nodes:
+            node.directory = f"{restored}/{os.path.basename(node.directory)}"
+        [node] = cluster.group(101)
+        right, node.directory = node.directory, f"{cluster.path}/empty"
+        cluster.start()
+        wait_for("the refusal", lambda: b"restored directories" in cluster.cli("health")[1], 20)
+        # The key "a" is in the last shard.
+        for words in (["get", "a"], ["put", "a", "v"]):
+            require(cluster.cli("kv", *words, "--timeout", "0.5")[0] not in (0, 2), f"the empty group serves {words}")
+        node.kill()
+        node.directory = right
+        node.start()
+        wait_for("a healthy cluster", lambda: cluster.cli("health")[0] == 0)
+        require(cluster.contents() == keys, "contents differ")
+        require(commands.count(b"--certs-dir") == 3, f"the start commands lack TLS: {commands}")
+
+
+@check(["lmdb"], waits=True)
+def reloading_a_lost_group_leaves_other_groups_alone(engine):
+    with Cluster(engine, replicas=1, controllers=1, shards=4).up() as cluster:
+        # Group 100 owns "b" and "c", and group 101 owns "a" and "d".
+        cluster.put_many([(key, "old") for key in "abcd"])
+        archive, refused = f"{cluster.path}/backup", f"{cluster.path}/refused"
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
+        cluster.run("kv", "batch", stdin=b"put a new\ndelete d\n")
+        [lost] = cluster.group(100)
+        lost.kill()
+        shutil.rmtree(lost.directory)
+        lost.start()
+        wait_for("the refusal", lambda: "re-bootstrapped" in lost.log_text())
+        stop(cluster.nodes)
+        code, _, err = cluster.cli("backup", "create", "--out", refused, *(f"--from={node.directory}" for node in cluster.nodes))
+        require(code == 1 and "re-bootstrapped" in err, f"offline backup of an empty group: exit {code}: {err}")
+        cluster.start()
+        cluster.run("controller", "give-up", "100", "--lose-data")
+        into = ["snapshot", "restore", "--from", archive, "--into", cluster.endpoints, "--in-place"]
+        cluster.run(*into, "--only-shard", "0")
+        require(cluster.contents() == {"a": "new", "b": "old"}, "--only-shard restored other keys")
+        cluster.run(*into, "--only-group", "100")
+        require(cluster.contents() == {"a": "new", "b": "old", "c": "old"}, "--only-group restored other keys")

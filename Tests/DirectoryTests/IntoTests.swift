@@ -11,7 +11,7 @@ import Testing
 /// A cluster in memory that fails when it is told to.
 private final class StandIn: KeyDestination {
     private struct State {
-        var id: String
+        var map: ShardMap
         var values: [[UInt8]: [UInt8]] = [:]
         var puts = 0
         var failures: [Int: DestinationError] = [:]
@@ -19,8 +19,8 @@ private final class StandIn: KeyDestination {
     private let state: Mutex<State>
 
     /// - Parameter failures: of the puts with these numbers, counted from 0.
-    init(id: String = "c1", failures: [Int: DestinationError] = [:]) {
-        state = Mutex(State(id: id, failures: failures))
+    init(id: [UInt8] = [0xc1], failures: [Int: DestinationError] = [:]) {
+        state = Mutex(State(map: ShardMap(number: 1, clusterID: id, groups: [:], shards: []), failures: failures))
     }
 
     var values: [[UInt8]: [UInt8]] { state.withLock { $0.values } }
@@ -31,7 +31,8 @@ private final class StandIn: KeyDestination {
         throw DestinationError(.refused, "these archives hold no collections")
     }
 
-    func clusterID() async throws(DestinationError) -> String { state.withLock { $0.id } }
+    func shardMap() async throws(DestinationError) -> ShardMap { state.withLock { $0.map } }
+    func set(_ map: ShardMap) { state.withLock { $0.map = map } }
 
     func firstKey(withPrefix prefix: [UInt8]) async throws(DestinationError) -> [UInt8]? {
         values.keys.filter { $0.starts(with: prefix) }.min { $0.lexicographicallyPrecedes($1) }
@@ -112,6 +113,67 @@ private final class StandIn: KeyDestination {
         }
     }
 
+    private func expected(in shards: [ShardID]) -> [[UInt8]: [UInt8]] {
+        Self.expected.filter {
+            shards.contains(Slot.shard(of: Array($0.key.dropFirst(4)), shardCount: SmallCluster.shardCount))
+        }
+    }
+
+    @Test func onlySelectedShardsAreRestored() async throws {
+        try await withBackup { backup, request in
+            var request = request
+            let map = try Backup(Archive(backup)).map
+            let cases: [(ShardSelection, [ShardID])] = [
+                (.shards([1, 6]), [1, 6]), (.groups([101]), map.shardIDs.filter { map[$0].gid == 101 }),
+            ]
+            for (selection, shards) in cases {
+                request.selection = selection
+                let cluster = StandIn()
+                _ = try await run(request, cluster)
+                #expect(cluster.values == expected(in: shards) && cluster.puts > 0)
+            }
+            for selection: ShardSelection in [.shards([1, 8]), .groups([100, 102]), .groups([0])] {
+                request.selection = selection
+                let cluster = StandIn()
+                #expect(await failure(of: request, cluster)?.exitCode == 1)
+                #expect(cluster.puts == 0)
+            }
+        }
+    }
+
+    @Test func resumingNeedsTheSameShards() async throws {
+        try await withBackup { _, all in
+            var request = all
+            request.selection = .shards([1, 6])
+            let cluster = StandIn(failures: [3: DestinationError(.refused, "no more")])
+            _ = await failure(of: request, cluster)
+            #expect(await failure(of: all, cluster)?.sentence.contains("covers shards 1,6") == true)
+            let summary = try await run(request, cluster)
+            #expect(summary.wasResumed)
+            #expect(cluster.values == expected(in: [1, 6]))
+        }
+    }
+
+    @Test(arguments: [false, true], [nil, 100, 101] as [GroupID?])
+    func onlyGroupIsRefusedAfterAMigration(hasLeft: Bool, target: GroupID?) async throws {
+        try await withBackup { backup, request in
+            var (request, map) = (request, try Backup(Archive(backup)).map)
+            (request.prefix, request.selection) = ([], .groups([100]))
+            if let target, let shard = map.shardIDs.first(where: { map[$0].gid != target }) {
+                map[shard] = ShardMap.Row(gid: target, epoch: 2)
+            }
+            for shard in map.shardIDs where map[shard].gid == 100 {
+                map[shard] = ShardMap.Row(gid: hasLeft ? 101 : 100, epoch: 4, isBlank: true)
+            }
+            if hasLeft { map.groups[100] = nil }
+            let cluster = StandIn()
+            cluster.set(map)
+            let isRefused = await failure(of: request, cluster)?.sentence.contains("--only-shard") == true
+            #expect(isRefused == (target != nil))
+            #expect(isRefused == cluster.values.isEmpty)
+        }
+    }
+
     @Test func keysThatExistKeepTheirValuesWhenThatIsAskedFor() async throws {
         try await withBackup { _, request in
             var request = request
@@ -145,7 +207,7 @@ private final class StandIn: KeyDestination {
     @Test func anotherRestoreDoesNotGoOnFromTheSameFile() async throws {
         try await withBackup { backup, request in
             _ = await failure(of: request, StandIn(failures: [40: DestinationError(.refused, "no more")]))
-            let error = await failure(of: request, StandIn(id: "c2"))
+            let error = await failure(of: request, StandIn(id: [0xc2]))
             #expect(error?.exitCode == 1)
             #expect(error?.sentence.contains("targets cluster c1, but this is cluster c2") == true)
             var other = request
@@ -322,9 +384,9 @@ private final class StandIn: KeyDestination {
             #expect(throws: EngineError.self) { try IntoProgress(encoded: damaged, "p") }
         }
         #expect(throws: EngineError.self) { try IntoProgress(encoded: Array(encoded.dropLast()), "p") }
-        let newer = Array("flotilla-restore 2 5 1\n{}".utf8)
+        let newer = Array("flotilla-restore 3 5 1\n{}".utf8)
         let error = #expect(throws: EngineError.self) { try IntoProgress(encoded: newer, "p") }
-        #expect(error.map { "\($0)" }?.contains("has format 2") == true)
+        #expect(error.map { "\($0)" }?.contains("has format 3") == true)
     }
 
     // MARK: - Options

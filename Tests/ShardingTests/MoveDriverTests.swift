@@ -150,6 +150,25 @@ import Testing
         #expect(bench.driver.running.isEmpty && bench.asks.map(\.question) == [.map(newerThan: 7)])
     }
 
+    @Test func followerOfARebootstrappedGroupIsNotReady() throws {
+        var standing = Self.leader()
+        (standing.identity, standing.leads) = ([3], false)
+        var bench = Bench(standing)
+        try bench.give(Self.map())
+        #expect(bench.last?.isKnown == false)
+    }
+
+    @Test(arguments: [0, 40] as [LogIndex]) func restoredMapWithoutIdentitiesRefusesAnEmptyGroup(index: LogIndex) throws
+    {
+        var (standing, map) = (Self.leader(), Self.map(moves: 0))
+        standing.membership = Membership(members: standing.membership.members, index: index)
+        map.groups[Self.own]?.identity = []
+        map.groups[Self.own]?.membershipIndex = 40
+        var bench = Bench(standing)
+        try bench.give(map)
+        #expect(bench.last?.isKnown == (index == 40))
+    }
+
     @Test func aBlankShardIsAdoptedOnceItIsKnownToBeAbsent() throws {
         var bench = Bench(Self.leader())
         var map = Self.map(moves: 0)

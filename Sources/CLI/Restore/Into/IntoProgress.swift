@@ -2,7 +2,7 @@ package import Engines
 internal import FlotillaInspect
 internal import FoundationEssentials
 internal import Glibc
-internal import Keyspace
+package import Keyspace
 
 /// How far a restore into a live cluster has come: the file with which it goes on after an interruption
 /// (docs/reference/formats.md, "Progress of a restore").

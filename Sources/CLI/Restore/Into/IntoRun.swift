@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
-internal import FlotillaInspect
+package import FlotillaInspect
 internal import Keyspace
 internal import Synchronization
 
