@@ -13,6 +13,7 @@ public struct ApplyContext {
     /// What `wait(forStaged:)` was called with.
     package private(set) var waitsFor: String?
     var wantsCheckpoint: Bool = false
+    var results: [ResultDigest] = []
     @usableFromInline var waits: Bool { waitsFor != nil }
 
     // MARK: - State rows (small, all of them in every snapshot)
@@ -111,6 +112,9 @@ public struct ApplyContext {
 
     /// Ends the batch after the current entry, so that the host can take an engine snapshot at exactly this log index.
     package mutating func takeCheckpoint() { wantsCheckpoint = true }
+
+    /// Includes the current entry in `ReplicaDriver.confirmResults`.
+    package mutating func recordResult(_ result: ResultDigest) { results.append(result) }
 
     // MARK: - Rows of families
 

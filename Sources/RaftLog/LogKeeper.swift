@@ -129,6 +129,7 @@ struct LogKeeper: Sendable {
         }
         try settle(&context, machine)
         outcome.completion.applied = applied.position
+        outcome.completion.results = context.results
         batch = context.storage
     }
 

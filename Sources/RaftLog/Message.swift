@@ -31,6 +31,8 @@ public struct Message: Sendable, Equatable {
     public var body: Body
     /// Makes it a version-3 message, which release 70b7754 refuses.
     package var readIndex: ReadIndexMessage?
+    /// Makes it a version-4 message, which release 0.2.0 refuses. It excludes `readIndex`.
+    package var resultCheck: ResultMessage?
 
     public init(
         from: ReplicaID, to: ReplicaID, fromIncarnation: Incarnation = Incarnation(high: 0, low: 0),
@@ -57,7 +59,7 @@ public struct Message: Sendable, Equatable {
     }
 
     public func encode(to writer: inout ByteWriter) {
-        let version: UInt8 = readIndex != nil ? 3 : clock > 0 ? 2 : 1
+        let version: UInt8 = resultCheck != nil ? 4 : readIndex != nil ? 3 : clock > 0 ? 2 : 1
         writer.byte(version)
         writer.varint(from.rawValue)
         writer.varint(to.rawValue)
@@ -68,6 +70,7 @@ public struct Message: Sendable, Equatable {
         writer.varint(term)
         if version >= 2 { writer.varint(clock) }
         readIndex?.encode(to: &writer)
+        resultCheck?.encode(to: &writer)
         switch body {
         case .requestVote(let last, let isPreVote, let force):
             writer.byte(1)
@@ -107,7 +110,7 @@ public struct Message: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "Raft message")
         let version = try reader.byte()
-        guard (1...3).contains(version) else { throw CodingError("Raft message (unknown version)") }
+        guard (1...4).contains(version) else { throw CodingError("Raft message (unknown version)") }
         from = ReplicaID(try reader.varint())
         to = ReplicaID(try reader.varint())
         fromIncarnation = try Incarnation(from: &reader)
@@ -115,6 +118,7 @@ public struct Message: Sendable, Equatable {
         term = try reader.varint()
         if version >= 2 { clock = try reader.varint() }
         if version == 3 { readIndex = try ReadIndexMessage(from: &reader) }
+        if version == 4 { resultCheck = try ResultMessage(from: &reader) }
         switch try reader.byte() {
         case 1:
             let last = LogPosition(index: try reader.varint(), term: try reader.varint())

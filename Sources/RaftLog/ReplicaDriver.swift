@@ -46,6 +46,8 @@ public struct ReplicaDriver: Sendable {
         public var neededSnapshots: [Member] = []
         /// Families of snapshots that came too late.
         public var discardedFamilies: [FamilyID] = []
+        /// A `confirmResults` has failed because the other voters got different results.
+        package var isOutvoted: Bool = false
 
         public var isEmpty: Bool {
             messages.isEmpty && write == nil && readyReads.isEmpty && failedReads.isEmpty && unknownProposals.isEmpty
@@ -90,6 +92,7 @@ public struct ReplicaDriver: Sendable {
     private var visible: LogIndex
     private var waitingReads: [(index: LogIndex, token: UInt64)] = []
     var followerReads: FollowerReads
+    private var resultChecks: ResultChecks
     /// Empty, for the next `readyReads`.
     private var roomForReads: [UInt64] = []
     private var install: SnapshotInstall?
@@ -128,6 +131,7 @@ public struct ReplicaDriver: Sendable {
             membership: state.membership, seed: seed, now: now, incarnation: incarnation)
         clock = GroupClock(process: seed, electionTimeout: configuration.core.electionTimeout)
         followerReads = FollowerReads(seed: seed)
+        resultChecks = ResultChecks(applied: state.applied.index, seed: seed)
         disk = DiskWatch(electionTimeout: configuration.core.electionTimeout)
         nextToApply = state.applied.index + 1
         visible = state.applied.index
@@ -182,6 +186,9 @@ public struct ReplicaDriver: Sendable {
         case .vote, .appended, .appendRejected, .heartbeatReply:
             if let known = core.membership[message.from], known.incarnation != message.fromIncarnation, !isAnyLife {
                 return
+            }
+            if let check = message.resultCheck {
+                return resultChecks.receive(check, from: message.from, core, now: now)
             }
             if message.clock > 0 { clock.record(message, now: now) }
         case .append(_, let entries, _):
@@ -250,6 +257,12 @@ public struct ReplicaDriver: Sendable {
         core.read(token: token, isUrgent: isUrgent)
     }
 
+    /// Checks that a quorum has the same recorded results, for the entries after `index` that this replica has executed.
+    /// The token returns in `readyReads` or `failedReads`. Every voter must be able to decode version-4 messages.
+    package mutating func confirmResults(after index: LogIndex, token: UInt64, now: Milliseconds) {
+        resultChecks.begin(token: token, after: index, through: nextToApply - 1, core, now: now)
+    }
+
     public mutating func transferLeadership(to target: ReplicaID) -> Bool { core.transferLeadership(to: target) }
 
     /// Hands leadership to whoever could take over soonest; false if nobody can.
@@ -270,6 +283,8 @@ public struct ReplicaDriver: Sendable {
         cuts.removeAll { $0.serial <= write.serial }
         if let hardState = write.hardState { core.hardStateSaved(hardState) }
         if write.installed != nil { snapshotsInstalled += 1 }
+        if let index = write.installed { resultChecks.forget(through: index) }
+        if !completion.results.isEmpty { resultChecks.record(completion.results) }
         visible = max(visible, completion.applied?.index ?? 0, write.installed ?? 0)
         // A snapshot that was accepted meanwhile has lifted it already.
         if let name = completion.waitsFor, let applied = completion.applied?.index, applied >= core.applied,
@@ -400,6 +415,7 @@ public struct ReplicaDriver: Sendable {
         var effects = Effects()
         swap(&effects.readyReads, &roomForReads)
         if followerReads.count > 0 { followerReads.advance(&core, visible: visible, now: now, &effects) }
+        if !resultChecks.isIdle { resultChecks.advance(&core, visible: visible, now: now, &effects) }
         var output = core.takeOutput()
         swap(&effects.messages, &output.messages)
         if output.leadershipLost {
@@ -525,12 +541,13 @@ public struct ReplicaDriver: Sendable {
     /// No client waits for what a follower applies, and rows that many entries change are written once for all of them.
     private var gathersCommands: Bool {
         configuration.core.isThrifty && !owesApplying && core.role == .follower && !core.hasCommittedChangeUnapplied
-            && core.unappliedBytes < RaftCore.Thrift.heldBytesMax && !followerReads.awaitsApply
+            && core.unappliedBytes < RaftCore.Thrift.heldBytesMax && !followerReads.awaitsApply && resultChecks.isIdle
     }
 
     /// Nothing is under way: a tick has nothing to do before this time, unless an input comes that changes it.
     package var restsUntil: Milliseconds? {
-        guard pending.isEmpty, followerReads.count == 0, core.applied == core.lastPosition.index else { return nil }
+        guard pending.isEmpty, followerReads.count == 0, resultChecks.isIdle, core.applied == core.lastPosition.index
+        else { return nil }
         guard core.isLeader else { return core.role == .follower ? core.electionDeadline : nil }
         let isAllSaid = core.progress.values.allSatisfy { $0.announcedCommit >= core.commit }
         return isAllSaid && core.reads.isEmpty ? core.heartbeatDeadline : nil

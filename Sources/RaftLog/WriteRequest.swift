@@ -39,6 +39,7 @@ public struct WriteCompletion: Sendable {
     public var membership: Membership?
     /// The entry after `applied` can't be applied: this isn't staged here.
     public var waitsFor: String?
+    package var results: [ResultDigest] = []
 
     package init(serial: UInt64, applied: LogPosition? = nil, membership: Membership? = nil, waitsFor: String? = nil) {
         self.serial = serial

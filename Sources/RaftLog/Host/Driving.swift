@@ -128,6 +128,7 @@ enum ReplicaInput: Sendable {
     case propose([UInt8], token: UInt64, isUrgent: Bool)
     case read(token: UInt64, isUrgent: Bool)
     case followerRead(token: UInt64)
+    case confirmResults(after: LogIndex, token: UInt64)
     case change(MembershipChange, @Sendable (Result<LogPosition, RaftCore.ChangeRefusal>) -> Void)
     case transfer(ReplicaID?)
     case entriesUnreadable(for: ReplicaID)

@@ -119,6 +119,7 @@ extension ReplicaHost: HostedGroup {
             if !driver.readOnAnyReplica(token: token) {
                 waiters.withLock { $0.take(token) }?.fail(driver.core.leader == nil ? .notLeader(hint: nil) : .busy)
             }
+        case .confirmResults(let index, let token): driver.confirmResults(after: index, token: token, now: now)
         case .change(let change, let done): done(driver.propose(change))
         case .transfer(let target?): _ = driver.transferLeadership(to: target)
         case .transfer(nil): _ = driver.handOver()
@@ -153,6 +154,11 @@ extension ReplicaHost: HostedGroup {
                 }
             }
             if !reads.isEmpty { configuration.clientLoop { [reading, reads] in reading.answer(reads) } }
+        }
+        if effects.isOutvoted {
+            tell {
+                self.noteDamage(.corruption(place: "the rows that an entry read; other replicas got another result"))
+            }
         }
         if !effects.failedReads.isEmpty || !effects.unknownProposals.isEmpty {
             let (reads, proposals) = waiters.withLock { table in

@@ -248,6 +248,16 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
         post(.read(token: token, isUrgent: isUrgent))
     }
 
+    /// See `ReplicaDriver.confirmResults`.
+    package func confirmResults(after index: LogIndex, _ done: @escaping @Sendable (Bool) -> Void) {
+        let waiter = ClientRead(at: 0) { _, result in
+            if case .ready = result { done(true) } else { done(false) }
+            return true
+        }
+        guard let token = register(.reads([waiter]), isUrgent: true) else { return done(false) }
+        post(.confirmResults(after: index, token: token))
+    }
+
     /// Many proposals and reads that came together. The proposals are answered once a majority has them, which may be before
     /// this replica has written what they do: only a linearizable read shows it for certain. Who is answered then must not ask for
     /// anything that is staged here: the writer waits for the answer's end. The reads are answered in their order, one behind the
