@@ -1,3 +1,4 @@
+internal import Glibc
 public import NIOCore
 internal import NIOPosix
 
@@ -58,6 +59,11 @@ extension ConnectionGate {
         try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: Self.backlog)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            // Accepted sockets inherit these.
+            .serverChannelOption(.socketOption(.so_keepalive), value: 1)
+            .serverChannelOption(Keepalive.option(TCP_KEEPIDLE), value: Keepalive.idleSeconds)
+            .serverChannelOption(Keepalive.option(TCP_KEEPINTVL), value: Keepalive.intervalSeconds)
+            .serverChannelOption(Keepalive.option(TCP_KEEPCNT), value: Keepalive.probes)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptHandler(gate: self))

@@ -79,6 +79,22 @@ public final class ConnectionGate: Sendable {
 
     package var channels: [any Channel] { state.withLock { Array($0.channels.values) } }
 
+    /// Waits until each connection's peer has acknowledged all output once, or until the deadline.
+    ///
+    /// - Parameter hasOutput: runs on the event loop, and reports output that has not reached the channel.
+    package func flush(
+        until deadline: ContinuousClock.Instant, hasOutput: @escaping @Sendable (any Channel) -> Bool = { _ in false }
+    ) async {
+        for channel in channels {
+            let isBusy: @Sendable () -> Bool = {
+                channel.isActive && (hasOutput(channel) || channel.hasUnacknowledgedBytes)
+            }
+            while .now < deadline, (try? await channel.eventLoop.submit(isBusy).get()) == true {
+                guard (try? await Task.sleep(for: .milliseconds(5))) != nil else { return }
+            }
+        }
+    }
+
     /// Closes all connections.
     public func close() { for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) } }
 
