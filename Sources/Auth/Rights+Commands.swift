@@ -7,6 +7,9 @@ extension Rights {
         if isAdmin { return nil }
         for condition in transaction.guards where !canRead(condition.key) { return denial("read", condition.key) }
         for command in transaction.commands {
+            if command.traits.contains(.script), let script = command as? ScriptCall {
+                for key in script.storedKeys where !canRead(key) && !canWrite(key) { return denial("access", key) }
+            }
             if let accesses = command.accesses {
                 for access in accesses {
                     if access.writes, !canWrite(access.key) { return denial("write", access.key) }

@@ -20,6 +20,10 @@ package enum ClusterFeature: CaseIterable, Sendable {
     /// A lost shard starts empty, and its older copies become void.
     case shardResets
     case keySamples
+    /// A session keeps the result of every write, whatever its size.
+    case largeResults
+    /// A script is acknowledged after a quorum has applied it with the same result.
+    case scriptConfirmation
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -27,6 +31,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
+        case .largeResults, .scriptConfirmation: .v4
         }
     }
 
@@ -45,6 +50,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .uniqueKeyVersions: "keeping key versions unique"
         case .shardResets: "resetting a shard"
         case .keySamples: "key sampling"
+        case .largeResults: "keeping large results"
+        case .scriptConfirmation: "confirming a script's result"
         }
     }
 }

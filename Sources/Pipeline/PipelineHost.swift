@@ -17,6 +17,8 @@ package protocol PipelineHost: AnyObject, Sendable {
 
     /// Runs the request's `KvCall`.
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void)
+    /// Reports that popped elements could not be requeued.
+    func reportLoss(from key: [UInt8], because reason: String)
 }
 
 /// A node's replica of a shard group. No method blocks. Each callback runs once, on any thread, also at a shutdown.
@@ -51,6 +53,10 @@ package protocol GroupReplica: AnyObject, Sendable {
     /// Unlike in `submit`, the last entry completes only after the local engine has its writes.
     func propose(
         _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void)
+    /// It may lag behind the replica.
+    var appliedIndex: LogIndex { get }
+    /// Reports whether a quorum has the same results for the scripts that this replica has applied after `index`.
+    func confirmScripts(after index: LogIndex, done: @escaping @Sendable (Bool) -> Void)
     /// A linearizable view on the leader, or `nil`.
     func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void)
     /// The local state, which may be stale.

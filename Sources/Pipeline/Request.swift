@@ -44,6 +44,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var mayWait: Bool = true
     /// The original caller of a request that another node forwarded.
     @exclusivity(unchecked) var onBehalfOf: String?
+    /// How `OpenWork` counts it until its response.
+    @exclusivity(unchecked) var kind: OpenWork.Kind = .request
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 

@@ -17,6 +17,9 @@ extension KvError {
         .busy, "too many unread responses for this client", retryAfterMilliseconds: 20)
     package static let dropped: KvError = KvError(
         .unavailable, "the request was cancelled or its deadline passed; it was not executed")
+    package static let stopping: KvError = KvError(.unavailable, "the node is stopping; retry on another node")
+    static let unconfirmedScript: KvError = KvError(
+        .outcomeUnknown, "no quorum confirmed the script's result; see `flotilla group check`")
     package static let unexpectedResult: KvError = KvError(.internal, "the request produced an unexpected result type")
 
     static func throttled(_ shard: ShardID) -> KvError {

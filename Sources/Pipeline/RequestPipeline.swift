@@ -31,6 +31,8 @@ package final class RequestPipeline: Sendable {
     let routes: ShardRoutes
     /// `--forward`.
     let forwardsByDefault: Bool
+    package let work: OpenWork
+    package let requeuer: Requeuer = Requeuer()
     let logClock: LogClock = LogClock()
     let scripts: ScriptQueue = ScriptQueue()
     let writeGate: WriteGate = WriteGate()
@@ -41,8 +43,9 @@ package final class RequestPipeline: Sendable {
 
     package init(
         _ host: any PipelineHost, group: (any GroupReplica)?, routes: ShardRoutes = ShardRoutes(),
-        forwardsByDefault: Bool
+        forwardsByDefault: Bool, work: OpenWork = OpenWork()
     ) {
+        self.work = work
         (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
         waits = group.map { WaitCoordinator(host, $0, routes) }
     }
@@ -54,6 +57,12 @@ package final class RequestPipeline: Sendable {
         if isNew { waits?.renewAll() }
     }
 
+    /// Call it every second. Returns the nodes whose clients wait here.
+    package func tick() -> Set<String> {
+        requeuer.retry(self)
+        return waits?.tick() ?? []
+    }
+
     func newSubmission() -> Submission { Submission(start: host.nanoseconds) }
 
     /// Takes a request up to its proposal or read, which start with `submit`.
@@ -63,6 +72,8 @@ package final class RequestPipeline: Sendable {
     func process(_ request: Request, in submission: inout Submission) -> Bool {
         request.start = submission.start
         locate(request)
+        if !request.isRead, request.session == nil, request.routing != .remote { request.kind = .leaderWrite }
+        work.begin(request.kind)
         if let error = authorize(request, in: &submission) ?? admit(request) {
             reply(to: request, .failed(error))
             return true

@@ -35,8 +35,8 @@ public final class ControllerNode: Sendable {
         let monitor = ControllerMonitor(node: node)
         let desk = ControllerDesk(node: node) { await activator.activateInitialVersion() }
         self.desk = desk
-        let host = NodeHost(options, access: node.access) { node.clusterID }
-        let pipeline = RequestPipeline(host, group: nil, forwardsByDefault: options.forwardsRequests)
+        let host = NodeHost(options, access: node.access, log: node.log) { node.clusterID }
+        let pipeline = RequestPipeline(host, group: nil, forwardsByDefault: options.forwardsRequests, work: node.work)
         forwarder = host.forwarder
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
@@ -48,7 +48,7 @@ public final class ControllerNode: Sendable {
                 controller, AuthService(node: node, editor: controller.policyEditor),
                 status, KvService(handler: pipeline),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
-            ], connectionsMax: descriptors.grpc, memory: memory,
+            ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
@@ -76,8 +76,9 @@ public final class ControllerNode: Sendable {
     /// Returns once `failure` is set, or the task is cancelled. For one waiter.
     public func untilFailure() async { await node.untilFailure() }
 
-    /// Hands leadership over, ends what waits and closes the engine; see `Node.stop`.
+    /// Finishes the requests in flight, transfers leadership and closes the engine.
     public func stop(closesConnections: Bool = true) async {
+        await node.drain(listener, http, redis: nil)
         for task in tasks { task.cancel() }
         desk.end()
         http?.stop()

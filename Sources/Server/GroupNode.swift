@@ -42,9 +42,9 @@ public final class GroupNode: Sendable {
         let source = MoveSource(node: node)
         let arrivals = ArrivalLog()
         let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
-        let host = NodeHost(options, access: node.access) { node.clusterID }
+        let host = NodeHost(options, access: node.access, log: node.log) { node.clusterID }
         let pipeline = RequestPipeline(
-            host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests)
+            host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests, work: node.work)
         forwarder = host.forwarder
         let (broker, waits) = (PubSubBroker(group), pipeline.waits)
         @Sendable func adopt(_ map: ShardMap) {
@@ -66,10 +66,11 @@ public final class GroupNode: Sendable {
                 KvService(handler: pipeline),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
                 AuthService(node: node, editor: nil), RelayService(group: group, broker: broker, waits: waits),
-            ], connectionsMax: descriptors.grpc, memory: memory,
+            ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do {
-            http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory)
+            http = try await status.serveHTTP(
+                connectionsMax: descriptors.http, memory: memory, requeuer: meters.map { _ in pipeline.requeuer })
             if let meters, let port = options.respPort {
                 redis = try await RedisService(group, pipeline, broker, memory: memory.clients, meters: meters) {
                     try await status.status()
@@ -87,7 +88,7 @@ public final class GroupNode: Sendable {
             Task { await broker.run() },
             Task {
                 while (try? await Task.sleep(for: .seconds(1))) != nil {
-                    group.waitLinks.keepOnly(group.mappedNodes.union(waits?.tick() ?? []))
+                    group.waitLinks.keepOnly(group.mappedNodes.union(pipeline.tick()))
                 }
             },
             Task { await PolicySync(node: node).run(controllers) },
@@ -141,8 +142,9 @@ public final class GroupNode: Sendable {
     /// Returns once `failure` is set, or the task is cancelled. For one waiter.
     public func untilFailure() async { await node.untilFailure() }
 
-    /// Hands leadership over, ends what waits and closes the engine; see `Node.stop`.
+    /// Finishes the requests in flight, transfers leadership and closes the engine.
     public func stop(closesConnections: Bool = true) async {
+        await node.drain(listener, http, redis: redis)
         for task in tasks { task.cancel() }
         http?.stop()
         forwarder.close()

@@ -19,7 +19,7 @@ import Testing
 
     @Test func commandsAreAnsweredAfterAHalfClose() throws {
         client.send("INCR a|EVAL INCR,a 1 a|GET a")
-        client.scheduler.closeInput()
+        client.scheduler.closeInput(silentMilliseconds: 0)
         #expect(try client.run() == ["1", "2", "2"] && client.scheduler.isFinished)
     }
 

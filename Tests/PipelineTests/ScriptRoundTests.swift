@@ -1,5 +1,6 @@
 import FlotillaPipeline
 import FlotillaRESP
+import FlotillaSharding
 import Keyspace
 import Testing
 
@@ -54,6 +55,24 @@ import Testing
         let token = SessionToken.text(Array(repeating: 1, count: 16), end: node.wallTime + 60_000)
         let attempt = "FLOTILLA.SESSION \(token) 1|EVAL INCR,a 1 a"
         #expect(try TestConnection(node).run("\(attempt)|\(attempt)|GET a") == ["OK", "1", "OK", "1", "1"])
+    }
+
+    @Test(arguments: [(ClusterVersion.v3, "nil OK"), (.v4, "outcomeUnknown")])
+    func aScriptNeedsAQuorumFromVersion4(version: ClusterVersion, reply: String) throws {
+        let node = try TestNode(version: version)
+        node.confirmsScripts = false
+        #expect(try TestConnection(node).run(copy) == [reply])
+    }
+
+    @Test func aRetryLeavesNoResultOnAReplicaThatRefusedTheFirstAttempt() throws {
+        let stamp = SessionStamp(
+            token: Array(repeating: 1, count: 16), end: node.wallTime + 60_000, sequence: 1, lowestUnanswered: 1)
+        let attempt = "FLOTILLA.SESSION \(SessionToken.text(stamp.token, end: stamp.end)) 1|\(copy)"
+        try TestConnection(node).run("\(attempt)|\(attempt)")
+        let healthy = try TestNode()
+        try healthy.put("a", "intact")
+        for batch in node.logged { try healthy.apply(GroupCommand.execute(batch, stamp).proposal) }
+        #expect(try TestConnection(healthy).run(attempt) == ["OK", "intact OK"])
     }
 
     @Test func aScriptWithoutKeysRunsOnAFollower() throws {

@@ -10,6 +10,8 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     var replies: [String] = []
     var timer: (milliseconds: UInt64, fire: () -> Void)?
     var (isHalfFull, isFull, chargedBytes) = (false, false, 0)
+    var isWritable = true
+    var publications = 0
     private let node: TestNode
     private var isOpen = true
 
@@ -19,7 +21,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         conversation.seed = UInt64(id) << 32
         scheduler = CommandScheduler(conversation, node.pipeline, Caller(origin: .unknown))
         scheduler.delegate = self
-        scheduler.mailbox = Mailbox(scheduler.caller, self) { node.tasks.append { self.work() } }
+        scheduler.open(self) { node.tasks.append { self.work() } }
     }
 
     /// Sends one packet. `|` separates commands.
@@ -48,9 +50,9 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         }
     }
 
-    func close() {
+    func close(discardingInput: Bool = false) {
         isOpen = false
-        scheduler.close()
+        scheduler.close(discardingInput: discardingInput)
         work()
     }
 
@@ -59,8 +61,9 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         _ = scheduler.receive()
         scheduler.input.beginTurn()
         scheduler.startCommands()
-        while let pending = scheduler.replies.popFinished(), let reply = pending.reply {
+        while let pending = scheduler.nextReply(isWritable: isWritable), let reply = pending.reply {
             remove(pending.bytes)
+            if pending.isMuted { continue }
             if case .error(let text) = reply {
                 replies.append(text)
             } else {
@@ -71,6 +74,11 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     }
 
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
+        if case .query(.publish) = task {
+            publications += 1
+            node.tasks.append { mailbox.finish(number, .integer(0), bytes: 0, isLast: false) }
+            return nil
+        }
         guard case .refuse(let error, _) = task else { return .ok }
         return .error(error.code == .failedPrecondition ? error.message : "\(error.code)")
     }

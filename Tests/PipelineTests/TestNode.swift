@@ -25,6 +25,8 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
     var (isLeader, isShortOfSpace, canRunScripts) = (true, false, true)
     var knownVersion: ClusterVersion
     let activeVersion: ClusterVersion
+    var confirmsScripts = true
+    var losses: [String] = []
     var knowsLeader = true
     var fencedShard: ShardID?
     /// Replaces the result of every proposal.
@@ -114,6 +116,10 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
 
     // MARK: - The pipeline's environment
 
+    var appliedIndex: LogIndex { storage.applied.position.index }
+
+    func confirmScripts(after index: LogIndex, done: @escaping @Sendable (Bool) -> Void) { done(confirmsScripts) }
+    func reportLoss(from key: [UInt8], because reason: String) { losses.append(reason) }
     func fencing(of shard: ShardID?) -> KvError? { shard == fencedShard ? KvError(.wrongGroup, "fenced") : nil }
     func notLeader() -> KvError { KvError(knowsLeader ? .notLeader : .noLeader, "", leader: "other") }
     func unreadable(_ error: EngineError) -> KvError { KvError(.internal, error.description) }

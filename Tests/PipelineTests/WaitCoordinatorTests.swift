@@ -30,7 +30,7 @@ import Testing
         let clients = [try blocked(), try blocked("XREADGROUP GROUP g c BLOCK 0 STREAMS b >", id: 3)]
         let entries = node.logged.count
         for _ in 0..<5 {
-            _ = waits.tick()
+            _ = node.pipeline.tick()
             try node.settle()
         }
         #expect(node.logged.count == entries && waits.blockedCount == clients.count)
@@ -48,7 +48,7 @@ import Testing
         try TestConnection(node).run("RPUSH a x")
         #expect(client.replies == [] && node.sent.map(\.node) == ["dead"])
         node.nanoseconds += WaitQueues.leaseMilliseconds * 1_000_000
-        #expect(waits.tick() == ["here"])
+        #expect(node.pipeline.tick() == ["here"])
         #expect(try client.run() == ["a x"])
     }
 
@@ -66,7 +66,7 @@ import Testing
         node.proposalError = .overloaded
         #expect(try client.run() == [])
         node.proposalError = nil
-        _ = waits.tick()
+        _ = node.pipeline.tick()
         #expect(try client.run() == ["a x"])
     }
 
@@ -81,7 +81,7 @@ import Testing
 
     @Test(arguments: [true, false]) func aClientThatLeavesTakesNoElement(closesOnlyInput: Bool) throws {
         let client = try blocked("BLPOP a 0|DEL a")
-        if closesOnlyInput { client.scheduler.closeInput() } else { client.close() }
+        if closesOnlyInput { client.scheduler.closeInput(silentMilliseconds: 0) } else { client.close() }
         #expect(try TestConnection(node).run("RPUSH a x") == ["1"] && client.run() == (closesOnlyInput ? ["nil"] : []))
         #expect(
             try TestConnection(node).run("LLEN a") == ["1"] && waits.blockedCount == 0 && client.scheduler.isFinished)

@@ -10,7 +10,10 @@ import sys
 START = 1_000_000
 STEP = 100
 MEMBER = struct.pack("<QQ", 1, 1)
-ACTIVATE_3 = struct.pack("<I", 3) + b"\x01" + MEMBER
+
+
+def activate(version):
+    return struct.pack("<I", version) + b"\x01" + MEMBER
 
 
 def encode(*fields):
@@ -42,7 +45,7 @@ def controller_log(version):
         return [(f"join{gid}", 2, 1, gid, 1, f"g{gid}:1"), *report]
 
     hold = "h" * 16
-    log = [("", 17, ACTIVATE_3)] if version >= 3 else []
+    log = [("", 17, activate(version))] if version >= 3 else []
     log += [("", 1, 6, "cluster"), *join(1), *join(2), *join(3), *finish_migrations(2, 3)]
     log += [("leave", 3, 1, 2), ("leave", 3, 1, 2), ("unknown", 3, 1, 9), *finish_migrations(3, 4)]
     log += [("", 6, 1, 5, 2, "g1:1", "g1:2"), ("", 4, 5, 3), *finish_migrations(2, outcome=2)]
@@ -80,7 +83,7 @@ def typed_steps():
 
 def group_log(version):
     draw = random.Random(1)
-    log = [(21, ACTIVATE_3)] if version >= 3 else []
+    log = [(21, activate(version))] if version >= 3 else []
     origin = struct.pack("<I", 7)
 
     def now():
@@ -159,6 +162,10 @@ def group_log(version):
             log.append((20, 24, *stamp, len(batch) - 1, *(encode(*transaction) for transaction in batch)))
         for step in typed_steps():
             log.append((20, 17, 1, origin, session(), 0, 0, 1, step))
+    if version >= 4:
+        # A native transaction with a large result, and its retry.
+        read = (20, 17, 1, origin, session(), 0, 0, 2, "large", 1, "x" * 2000, 0, 0, "large", 0)
+        log += [read, read]
     return log + [(9,)] * 20
 
 

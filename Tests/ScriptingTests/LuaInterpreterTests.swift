@@ -20,7 +20,7 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
             let effects = try ScriptRecorder.resolve(Transaction([call]), on: BufferedRows(over: rows, time: rows.now))
             {
                 let session = ScriptSession($0, $1, rights: rights, reportedTime: rows.now, seed: 1)
-                return session.finish(try lua.run($0, host: session.execute))
+                return try session.finish(try lua.run($0, host: session.execute))
             }
             let execution = try effects.execute(on: rows, version: 1, isLogged: true)
             rows.store(execution.keys, execution.rows)

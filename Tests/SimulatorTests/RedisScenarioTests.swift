@@ -14,7 +14,7 @@ import Testing
         var total = run(1)
         for seed in UInt64(2)...30 { total.add(run(seed)) }
         #expect(
-            RedisCounts.Event.allCases.filter { total.redis[$0] == 0 && $0 != .undelivered && $0 != .forgotten } == [])
+            RedisCounts.Event.allCases.filter { total.redis[$0] == 0 && $0 != .lost } == [])
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
     }
 

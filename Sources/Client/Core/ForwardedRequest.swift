@@ -2,11 +2,16 @@ package import Keyspace
 
 /// A request that a node sends to the owner's leader for one of its clients.
 package struct ForwardedRequest: Sendable {
+    /// Well within the half hour that a node's session still lasts when a write begins.
+    private static let resolutionTimeout: Duration = .seconds(300)
+
     private let body: KvRequest.Body
     private let subject: KvCall.Subject
     private let isRead: Bool
     package var onBehalfOf: String?
     package var timeout: Duration?
+    /// An unknown outcome would lose an element, so retries continue past the timeout.
+    package var needsOutcome: Bool = false
     /// Checked before each attempt.
     package var isAbandoned: (@Sendable () -> Bool)?
 
@@ -24,6 +29,7 @@ package struct ForwardedRequest: Sendable {
         let end = now + min(timeout ?? timeoutMax, timeoutMax)
         var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
+        if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }
         return call
     }
 

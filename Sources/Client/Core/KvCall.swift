@@ -66,7 +66,10 @@ package struct KvCall: Sendable {
     private let isWrite: Bool
     /// An attempt without an answer may have done something.
     private let changes: Bool
-    private let end: Duration
+    private let deadline: Duration
+    /// Replaces the deadline once an attempt may have been executed.
+    package var resolutionDeadline: Duration?
+    private var end: Duration { mayHaveRun ? resolutionDeadline ?? deadline : deadline }
     private var phase = Phase.new
     /// This machine's time, in Unix milliseconds, when the operation began.
     private var wallAtStart: UInt64 = 0
@@ -106,7 +109,7 @@ package struct KvCall: Sendable {
         self.subject = subject
         self.isWrite = isWrite
         self.changes = changes ?? isWrite
-        self.end = end
+        deadline = end
     }
 
     // MARK: - Inputs
@@ -240,6 +243,7 @@ package struct KvCall: Sendable {
         case .invalidArgument: return refusedForGood(.invalidArgument, error.message, &state)
         case .failedPrecondition where error.denial != nil:
             return refusedForGood(.failedPrecondition, error.message, &state)
+        case .noSpace where mayHaveRun && resolutionDeadline != nil: return again(after: backoff, &state, now)
         case .noSpace: return refusedForGood(.noSpace, error.message, &state)
         case .internal: return refusedForGood(.internal, error.message, &state)
         case .sessionExpired where relaysSessionErrors && !mayHaveRun, .answerForgotten where relaysSessionErrors:

@@ -70,6 +70,7 @@ public final class CommandSpec: Sendable {
 
     /// Finds an option that is newer than its command.
     package typealias OptionCheck = @Sendable ([[UInt8]]) -> VersionRequirement?
+    package typealias ArgumentCheck = @Sendable ([[UInt8]]) -> Bool
 
     /// In lower case. A subcommand is written as `xgroup|create`.
     public let name: String
@@ -85,19 +86,29 @@ public final class CommandSpec: Sendable {
     public let nameLength: Int
     let timeout: Timeout?
     let newerOption: OptionCheck?
+    /// Set for a pop whose elements are requeued if its reply cannot be written.
+    let pops: PopSource?
+    /// Finds an option that makes a single-key write reveal stored data.
+    let readsIf: ArgumentCheck?
     /// `nil` for a command that the connection or the node executes.
     let handler: Handler?
     /// `reads` and `writes` for each key. The last element also applies to all further keys.
     private let access: [CommandTraits]
+
+    /// The `access` of a command that moves an element from its first key to its second.
+    static let moveAccess: [CommandTraits] = [[.reads, .writes], .writes]
 
     public var mayBlock: Bool { timeout != nil }
 
     package convenience init(
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, keys: Keys = .one,
         access: [CommandTraits]? = nil, timeout: Timeout? = nil, flags: [Flag] = [], adding extra: CommandTraits = [],
-        newerOption: OptionCheck? = nil, _ summary: String, _ run: @escaping @Sendable (Call) throws -> Reply
+        newerOption: OptionCheck? = nil, pops: PopSource? = nil, readsIf: ArgumentCheck? = nil, _ summary: String,
+        _ run: @escaping @Sendable (Call) throws -> Reply
     ) {
-        self.init(name, arity, version, effect, keys, access, timeout, flags, extra, newerOption, summary, .run(run))
+        self.init(
+            name, arity, version, effect, keys, access, timeout, flags, extra, newerOption, summary, .run(run), pops,
+            readsIf)
     }
 
     /// Options may change the access, as `GET` does for `SET`. Authorization therefore checks the translation.
@@ -116,11 +127,12 @@ public final class CommandSpec: Sendable {
     private init(
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, _ keys: Keys,
         _ access: [CommandTraits]?, _ timeout: Timeout?, _ flags: [Flag], _ extra: CommandTraits,
-        _ newerOption: OptionCheck?, _ summary: String, _ handler: Handler?
+        _ newerOption: OptionCheck?, _ summary: String, _ handler: Handler?, _ pops: PopSource? = nil,
+        _ readsIf: ArgumentCheck? = nil
     ) {
         (self.name, self.arity, self.version, self.effect, self.keys) = (name, arity, version, effect, keys)
         (self.timeout, self.flags, self.newerOption) = (timeout, flags, newerOption)
-        (self.summary, self.handler) = (summary, handler)
+        (self.summary, self.handler, self.pops, self.readsIf) = (summary, handler, pops, readsIf)
         nameLength = name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1
         let traits: CommandTraits =
             switch effect {

@@ -18,7 +18,7 @@ public final class TypedCommand: KeyCommand {
     /// The time at which a script issued the command, in Unix milliseconds. 0 means the time of the log entry.
     let time: UInt64
 
-    public var traits: CommandTraits { spec.traits }
+    public let traits: CommandTraits
     public var requirement: VersionRequirement? { spec.newerOption?(arguments) ?? (spec.name, spec.version) }
 
     public init(
@@ -26,6 +26,7 @@ public final class TypedCommand: KeyCommand {
     ) {
         (self.spec, self.arguments, self.keyPrefixLength) = (spec, arguments, keyPrefixLength)
         (self.seed, self.time) = (seed, min(time, Limits.timeMax))
+        traits = spec.readsIf?(arguments) == true ? spec.traits.union(.reads) : spec.traits
         argumentBytes = arguments.reduce(0) { $0 + $1.count + Self.argumentOverhead }
         accesses = if case .range(0, 0, _) = spec.keys { nil } else { spec.accesses(in: arguments) }
         key = (accesses == nil ? arguments.first : accesses?.first?.key) ?? []

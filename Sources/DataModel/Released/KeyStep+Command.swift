@@ -63,7 +63,7 @@ public struct GetString: KeyCommand {
     let guardsNext: Bool
 
     public var traits: CommandTraits {
-        guardsNext ? [.reads, .returnsValues, .guardsNext] : [.reads, .returnsValues, .returnsRecord]
+        guardsNext ? [.reads, .returnsValues, .guardsNext, .consumes] : [.reads, .returnsValues, .returnsRecord]
     }
 
     public init(_ key: [UInt8], guardsNext: Bool = false) { (self.key, self.guardsNext) = (key, guardsNext) }

@@ -77,6 +77,12 @@ public final class ScriptRecorder {
         return results
     }
 
+    /// Makes the effects fail their validation. Only a session that has already executed the script returns a result.
+    package func invalidate(_ call: ScriptCall) -> Reply {
+        steps = [ScriptEffects.Step(commands: [GetString(call.key)], digest: [], expiry: nil)]
+        return .null
+    }
+
     /// A key's expiry time before the script.
     public func storedExpiry(of key: [UInt8]) throws -> UInt64? {
         try source.row(KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:))

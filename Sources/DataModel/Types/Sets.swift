@@ -26,8 +26,10 @@ enum SetCommands {
         CommandSpec("smembers", 2, .v3, .read, "Returns all members.") {
             .strings(try ($0.open() as SetValue).all().map { $0.member }, as: .set)
         },
-        CommandSpec("smove", 4, .v3, .update, keys: .two, "Moves a member to another set.", move),
-        CommandSpec("spop", -2, .v3, .pop, flags: [.random], "Removes and returns random members.", pop),
+        CommandSpec(
+            "smove", 4, .v3, .update, keys: .two, access: CommandSpec.moveAccess, "Moves a member to another set.", move
+        ),
+        CommandSpec("spop", -2, .v3, .pop, flags: [.random], pops: .set, "Removes and returns random members.", pop),
         CommandSpec("srandmember", -2, .v3, .read, flags: [.random], "Returns random members.") {
             try SetValue.randomMembers($0, payloadOption: nil)
         },

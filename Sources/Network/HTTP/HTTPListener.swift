@@ -19,6 +19,7 @@ public final class HTTPListener: Sendable {
 
     /// Where it listens, with the port that the system chose for port 0.
     public let endpoint: Address
+    private let gate: ConnectionGate
     private let runner: Task<Void, any Error>
 
     /// Binds and begins to serve. Throws `ListenError`.
@@ -34,6 +35,7 @@ public final class HTTPListener: Sendable {
     ) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
+        self.gate = gate
         let desk = HTTPDesk(gate: gate, memory: memory, refuse: refuse, handler: handler)
         memory?.showsOut { HTTPDesk.showOut($0, through: gate) }
         let listening: NIOAsyncChannel<HTTPDesk.Connection, Never>
@@ -71,6 +73,9 @@ public final class HTTPListener: Sendable {
         }
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
     }
+
+    /// Waits until clients have received the finished responses.
+    package func flush(until deadline: ContinuousClock.Instant) async { await gate.flush(until: deadline) }
 
     public func stop() { runner.cancel() }
 }

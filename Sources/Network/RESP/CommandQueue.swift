@@ -68,13 +68,19 @@ package struct CommandQueue: Sendable {
         payloadBytes += transaction.payloadBytes
     }
 
-    package var hasWrites: Bool { entries.contains { !$0.transaction.isRead } }
-
-    /// For a closed connection. The current round is kept.
-    package mutating func removeWaitingReads() {
-        let started: Int = results.isEmpty ? 0 : max(batchCount, results.count)
-        entries = entries[..<started] + entries[started...].filter { !$0.transaction.isRead }
-        payloadBytes = entries.reduce(0) { $0 + $1.transaction.payloadBytes }
+    /// Removes commands that are not in the current round, and returns their numbers.
+    package mutating func removeWaiting(where isRemoved: (_ number: Int) -> Bool) -> [Int] {
+        let started = results.isEmpty ? 0 : max(batchCount, results.count)
+        var removed: [Int] = []
+        for (index, entry) in exchange(&entries, with: []).enumerated() {
+            if index >= started, isRemoved(entry.number) {
+                removed.append(entry.number)
+                payloadBytes -= entry.transaction.payloadBytes
+            } else {
+                entries.append(entry)
+            }
+        }
+        return removed
     }
 
     /// Starts a round. Requires `canStartRound`.
@@ -123,10 +129,10 @@ package struct CommandQueue: Sendable {
 
     private func concurrentWrites(in topology: Topology) -> Int {
         let slot: Int = entries[0].transaction.slot
-        // A script reaches the log later than the writes after it, and a proxy forwards pops.
+        // A script reaches the log later than the writes after it, and pops are forwarded.
         let excluded: CommandTraits = isProxy ? [.script, .consumes] : .script
         let writes: ArraySlice<Entry> = entries.prefix {
-            !$0.transaction.isRead && $0.transaction.traits.isDisjoint(with: excluded)
+            !$0.transaction.isRead && $0.transaction.traits.isDisjoint(with: excluded) && $0.transaction.pop == nil
         }
         guard isProxy else { return writes.count }
         guard let map = topology.map, let row = map.row(topology.shard(slot)), row.gid == topology.ledGroup,

@@ -1,6 +1,6 @@
 package import FlotillaAuth
 package import FlotillaDataModel
-internal import Keyspace
+package import Keyspace
 
 /// Runs scripts one at a time: Lua on a node, and a deterministic substitute in the simulator.
 package protocol ScriptInterpreter {
@@ -27,6 +27,8 @@ package final class ScriptSession {
     private var messages: [Reply] = []
     private var messageBytes: Int = 0
     private var seed: UInt64
+    /// The last permission error that the script has received.
+    private var denial: KvError?
 
     /// - Parameter reportedTime: the time from which the remaining TTL of a stored key counts.
     package init(_ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64, seed: UInt64) {
@@ -37,7 +39,12 @@ package final class ScriptSession {
     }
 
     /// Attaches the published messages, which are sent after the script has committed.
-    package func finish(_ reply: Reply) -> Reply { messages.isEmpty ? reply : .list(.withMessages, [reply] + messages) }
+    ///
+    /// Throws if the script has failed after a permission error, so that its earlier writes are discarded.
+    package func finish(_ reply: Reply) throws(KvError) -> Reply {
+        if let denial, case .error = reply { throw denial }
+        return messages.isEmpty ? reply : .list(.withMessages, [reply] + messages)
+    }
 
     package func execute(_ words: [[UInt8]]) throws -> RESPValue {
         var found: Command? = Command.all[words[0].lowercasedText]
@@ -70,7 +77,13 @@ package final class ScriptSession {
             return .error("CROSSSLOT A script can access only the slot of its KEYS; use a {tag} or --resp-standalone")
         }
         if let error = transaction.validationError { throw CommandRefusal(message: error) }
-        if let denial = rights.refusal(of: transaction) { return .refusal(denial, slot: 0, other: nil) }
+        if let refusal = rights.refusal(of: transaction) {
+            // Redis checks KEYS before a script starts, so no script expects to handle this error.
+            let keys = commands.flatMap { $0.accesses?.map { $0.key } ?? [$0.key] }
+            if Set(call.storedKeys).isSuperset(of: keys) { throw refusal }
+            denial = refusal
+            return .refusal(refusal, slot: 0, other: nil)
+        }
         if call.isReadOnly, !transaction.writtenKeys.isEmpty { return Self.readOnly }
         let results: [CommandResult] = try recorder.execute(commands, revealsExpiry: revealsExpiry)
         guard revealsExpiry, let expiry = results.first?.header?.expiry,
@@ -90,7 +103,11 @@ package final class ScriptSession {
     }
 
     private func publish(_ publication: Publication) throws -> RESPValue {
-        if let refusal = call.isReadOnly ? Self.readOnly : publication.refusal(by: rights) { return refusal }
+        if call.isReadOnly { return Self.readOnly }
+        if let refusal = publication.refusal(by: rights) {
+            denial = rights.denial("may not publish to a channel that the script uses")
+            return refusal
+        }
         messageBytes += publication.channel.count + publication.payload.count + 256
         guard messageBytes <= Limits.valueBytesMax else {
             throw CommandRefusal(message: "the script exceeded the limit of \(Limits.valueBytesMax) bytes of messages")

@@ -43,6 +43,9 @@ struct BlockingCall {
         false, false, false, false
     )
 
+    /// An attempt has found no element.
+    var hasWaited: Bool { isRegistered }
+
     /// Returns `nil` unless the transaction is one blocking command. The first event must be `timer`.
     init?(_ transaction: Transaction, id: UInt64, now: UInt64, isCancelled: Bool) {
         guard transaction.commands.count == 1, let command = transaction.commands[0] as? TypedCommand,

@@ -3,6 +3,8 @@ internal import FlotillaRESP
 internal import Keyspace
 
 extension CommandScheduler {
+    package var isWaitingForElement: Bool { blocked?.call.hasWaited == true }
+
     /// Performs the next step of the blocking command.
     func advanceBlocked(_ event: BlockingCall.Event) {
         guard case (var call, let number)? = blocked, let mailbox, let waits = pipeline.waits else { return }
@@ -29,11 +31,13 @@ extension CommandScheduler {
             replies[number].command?.start = pipeline.host.nanoseconds
             if let result { return complete(number, slot: Slot.of(call.command.key), result) }
             if call.isCancelled { isEnding = true }
+            // As in Redis, a shutdown does not look like a timeout.
+            if isStopping { replies[number].isMuted = true }
             replies.finish(number, .nullArray)
         }
     }
 
-    func endBlocked() {
+    private func endBlocked() {
         guard let call = blocked.take()?.call else { return }
         delegate?.setTimer(milliseconds: nil) {}
         pipeline.waits?.end(call.client.id)

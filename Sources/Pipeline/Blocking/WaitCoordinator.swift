@@ -50,7 +50,7 @@ package final class WaitCoordinator: Sendable {
     var now: UInt64 { host.nanoseconds / 1_000_000 }
 
     /// Call it every second. Returns the nodes whose clients wait here.
-    package func tick() -> Set<String> {
+    func tick() -> Set<String> {
         renewAll()
         let (keys, nodes) = update {
             $0.expire(now: now)

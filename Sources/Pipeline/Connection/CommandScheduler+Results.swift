@@ -38,7 +38,7 @@ extension CommandScheduler {
 
     /// Returns false if the user may no longer read the channel.
     private func push(_ publication: Publication, for topic: Topic) -> Bool {
-        guard !isEnding, conversation.subscriptions.topics.contains(topic) else { return true }
+        guard !isEnding, presence != .closed, conversation.subscriptions.topics.contains(topic) else { return true }
         conversation.login.update(pipeline.host.authorizer)
         guard conversation.login.rights?.canRead(publication.channel) == true else { return false }
         publication.message(for: topic).encode(to: &pushes.encoded, version: conversation.version)
@@ -66,6 +66,7 @@ extension CommandScheduler {
         case .executed(let number, let outcome, let range):
             let pending = replies[number]
             if let watched = pending.watched { return replies.finish(number, conversation.watches(watched, outcome)) }
+            if pending.pop != nil { pending.popped = outcome.answers[range].first }
             let reply = pending.reading?(outcome.answers[range], time: outcome.time) ?? .ok
             let (questions, messages) = (
                 pending.reading?.questions ?? [:], Publication.attached(to: outcome.answers[range])
@@ -77,6 +78,11 @@ extension CommandScheduler {
         case .failed(let number, let slot, let error):
             // The write may still execute, after any later command.
             if error.code == .outcomeUnknown { isEnding = true }
+            guard presence != .closed else {
+                // Each further command would wait for the same outage.
+                if error.code.isTransient, error.code != .wrongGroup { discardUnstarted() }
+                return replies.finish(number, .null)
+            }
             if let reply = perform(.refuse(error, slot: slot), number: number) { replies.finish(number, reply) }
         }
     }

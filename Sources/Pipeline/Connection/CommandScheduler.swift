@@ -28,7 +28,7 @@ package final class CommandScheduler {
     let pipeline: RequestPipeline
     let isProxy: Bool
     /// `nil` unless the connection is open or draining. It keeps the I/O layer alive.
-    package var mailbox: Mailbox?
+    package internal(set) var mailbox: Mailbox?
     var queue: CommandQueue
     var blocked: (call: BlockingCall, number: Int)?
     /// The running command must finish before the next one is decoded.
@@ -36,11 +36,18 @@ package final class CommandScheduler {
     /// The `READONLY` state of the queued commands.
     private var allowsFollowerReads: Bool = false
     /// A decoded command that waits for the running ones.
-    private var parked: (turn: Conversation.Turn, isMuted: Bool)?
+    var parked: (turn: Conversation.Turn, isMuted: Bool)?
     /// Of the command that was decoded last.
     private var words: [[UInt8]] = []
+    private var startsRead: Bool = false
     private var decodedAt: UInt64 = 0
-    private var isInputClosed: Bool = false
+    var presence: Presence = .open
+    /// The node is shutting down.
+    package internal(set) var isStopping: Bool = false
+    /// When the client closed its side, or last got a reply after that, in `PipelineHost.nanoseconds`.
+    var progressAt: UInt64 = 0
+    /// The requeue writes of undelivered pops, in reverse order.
+    var undelivered: [Transaction] = []
 
     package init(_ conversation: Conversation, _ pipeline: RequestPipeline, _ caller: Caller) {
         (self.conversation, self.pipeline, self.caller) = (conversation, pipeline, caller)
@@ -70,6 +77,7 @@ package final class CommandScheduler {
         conversation.login.update(pipeline.host.authorizer)
         var count = 0
         while !isEnding, !isFull, let (turn, isMuted) = parked.take() ?? decode() {
+            startsRead = turn.onlyReads
             guard start(turn, isMuted) else {
                 parked = (turn, isMuted)
                 break
@@ -88,7 +96,7 @@ package final class CommandScheduler {
         }
         do throws(ProtocolError) {
             guard let next = try input.nextCommand(isAuthenticated: conversation.isKnown) else {
-                isEnding = isInputClosed && input.backlogBytes == 0
+                isEnding = presence != .open && input.backlogBytes == 0
                 return nil
             }
             words = next
@@ -105,6 +113,7 @@ package final class CommandScheduler {
     private func start(_ turn: Conversation.Turn, _ isMuted: Bool) -> Bool {
         switch turn {
         case .silence: break
+        case _ where presence == .closed && startsRead: break
         case .say(let reply):
             if !conversation.subscriptions.changed.isEmpty || conversation.login.principal != caller.principal
                 || conversation.allowsFollowerReads != allowsFollowerReads
@@ -140,14 +149,23 @@ package final class CommandScheduler {
     private func start(
         _ transaction: Transaction, _ session: SessionStamp?, _ reading: Conversation.Reading, _ isMuted: Bool
     ) -> Bool {
+        // A numbered pop returns its result again, and a muted one is meant to discard it.
+        let pop = transaction.pop.flatMap {
+            session == nil && !isMuted && conversation.lastCommand != "exec" ? $0 : nil
+        }
+        if let pop, presence >= .gone {
+            if pop.spec.mayBlock { end(with: Self.abandonedPop) } else { add(Self.abandonedPop, false) }
+            return true
+        }
         guard transaction.traits.contains(.typed), conversation.lastCommand != "exec",
             let call = BlockingCall(
-                transaction, id: conversation.seed, now: decodedAt / 1_000_000, isCancelled: isInputClosed)
+                transaction, id: conversation.seed, now: decodedAt / 1_000_000, isCancelled: presence != .open)
         else {
             // A script's messages must be published before those of the next command.
             let isExclusive = !reading.questions.isEmpty || transaction.traits.contains(.script)
             guard replies.running == 0 || !isExclusive else { return false }
-            queue.append(transaction, session: session, number: begin(reading, isMuted, isExclusive: isExclusive))
+            queue.append(
+                transaction, session: session, number: begin(reading, isMuted, isExclusive: isExclusive, pop: pop))
             return true
         }
         guard replies.running == 0 else { return false }
@@ -156,7 +174,7 @@ package final class CommandScheduler {
             return true
         }
         blocked = (call, replies.nextNumber)
-        charge(transaction.payloadBytes, to: begin(reading, isMuted))
+        charge(transaction.payloadBytes, to: begin(reading, isMuted, pop: pop))
         advanceBlocked(.timer)
         return true
     }
@@ -170,24 +188,28 @@ package final class CommandScheduler {
     }
 
     /// Returns the command's number.
-    private func begin(_ reading: Conversation.Reading?, _ isMuted: Bool, isExclusive: Bool = true) -> Int {
+    private func begin(
+        _ reading: Conversation.Reading?, _ isMuted: Bool, isExclusive: Bool = true, pop: TypedCommand? = nil
+    ) -> Int {
         let pending = PendingReply(version: conversation.version, isMuted: isMuted)
         pending.command = (conversation.lastCommand, PendingReply.Words(words), decodedAt)
-        (pending.reading, self.isExclusive) = (reading, isExclusive)
+        (pending.reading, pending.pop, self.isExclusive) = (reading, pop, isExclusive)
+        pending.onlyReads = startsRead
         replies.append(pending)
         return replies.nextNumber - 1
     }
 
-    private func add(_ reply: RESPValue, _ isMuted: Bool) {
+    func add(_ reply: RESPValue, _ isMuted: Bool) {
         let pending = PendingReply(version: conversation.version, isMuted: isMuted)
         pending.bytes = mailbox?.charge(reply.payloadBytes) ?? 0
         replies.append(pending, reply: reply)
     }
 
-    private func updateSubscriptions() {
+    func updateSubscriptions() {
         guard let mailbox else { return }
         for topic in exchange(&conversation.subscriptions.changed, with: []) {
-            delegate?.setSubscribed(conversation.subscriptions.topics.contains(topic), to: topic, mailbox)
+            delegate?.setSubscribed(
+                presence != .closed && conversation.subscriptions.topics.contains(topic), to: topic, mailbox)
         }
     }
 
@@ -203,50 +225,13 @@ package final class CommandScheduler {
         let isWatch = isExclusive && replies.count > 0 && replies[replies.nextNumber - 1].watched != nil
         var submission = pipeline.newSubmission()
         queue.startRound(in: topology) { index, next in
+            // In cluster mode too, the leader forwards pops to itself, because they need a session.
+            let forwards = next.forwards || next.session == nil && next.batch.hasPop && pipeline.leads(next.batch.first)
             let request = Request(
-                .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
+                .execute(next.batch), session: next.session, forwards: forwards, id: UInt64(index), sink: mailbox)
             (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
             return pipeline.process(request, in: &submission)
         }
         pipeline.submit(&submission)
-    }
-
-    // MARK: - Closing
-
-    /// Discards the remaining input, and closes the connection after this reply.
-    package func end(with reply: RESPValue?) {
-        if let reply { add(reply, false) }
-        (isEnding, input) = (true, CommandInput())
-    }
-
-    /// The client has closed its side. Received commands still run, but none waits for an element.
-    package func closeInput() {
-        isInputClosed = true
-        advanceBlocked(.cancel)
-    }
-
-    /// No reply can be written any more. From now on, call `drain` instead of `receive`.
-    package func close() {
-        end(with: nil)
-        endBlocked()
-        conversation.subscriptions.removeAll()
-        updateSubscriptions()
-        (conversation, replies, parked) = (Conversation(id: conversation.id, password: nil), ReplyQueue(), nil)
-        queue.removeWaitingReads()
-    }
-
-    /// As in Redis, decoded writes still execute after a close. A failure ends that, since no client waits for them.
-    ///
-    /// - Parameter mustFreeMemory: drops them, because the connection may have been closed for its memory.
-    package func drain(mustFreeMemory: Bool) {
-        var stops = mustFreeMemory
-        for case .result(let index, let result, let bytes) in mailbox?.take() ?? [] {
-            mailbox?.budget.remove(bytes)
-            _ = queue.finish(index, result)
-            if case .failure = result { stops = true }
-        }
-        guard stops || !queue.hasWrites else { return startRound() }
-        caller.cancel()
-        (mailbox, queue) = (nil, CommandQueue(isProxy: isProxy))
     }
 }

@@ -23,8 +23,8 @@ package final class PendingReply {
         }
     }
 
-    package let isMuted: Bool
-    package fileprivate(set) var reply: RESPValue?
+    package internal(set) var isMuted: Bool
+    package internal(set) var reply: RESPValue?
     /// The protocol version when the command arrived.
     package var version: Int
     /// Its charge in the connection's `ReplyBudget`.
@@ -32,7 +32,13 @@ package final class PendingReply {
     /// `nil` if the reply was known at once.
     package var command: (name: String, words: Words, start: UInt64)?
     var reading: Conversation.Reading?
+    /// The command has no effect but its reply.
+    var onlyReads: Bool = false
     var watched: Transaction?
+    /// Set if its elements are requeued when the reply cannot be written.
+    var pop: TypedCommand?
+    /// The result of `pop`.
+    var popped: CommandResult?
     fileprivate var immediateBytes: Int = 0
 
     init(version: Int, isMuted: Bool) { (self.version, self.isMuted) = (version, isMuted) }
@@ -68,7 +74,11 @@ package struct ReplyQueue {
         self[number].reply = reply
     }
 
-    package mutating func popFinished() -> PendingReply? {
+    /// No running command has an effect.
+    var onlyReads: Bool { pending.allSatisfy { $0.onlyReads || $0.reply != nil } }
+    var first: PendingReply? { pending.first }
+
+    mutating func popFinished() -> PendingReply? {
         guard let first = pending.first, case .some = first.reply else { return nil }
         (firstNumber, immediateBytes) = (firstNumber + 1, immediateBytes - first.immediateBytes)
         return pending.removeFirst()

@@ -9,13 +9,17 @@ internal import Synchronization
 
 /// Runs queued scripts in order on one snapshot, each seeing the writes of the earlier ones, and proposes their effects.
 ///
-/// Apply validates every entry, so a stale snapshot costs a retry and never a wrong result.
+/// Apply validates every entry, so a stale snapshot costs a retry and never a wrong result. A damaged replica would
+/// validate its own wrong reads, so a result counts only after a quorum has confirmed it.
 final class ScriptRound {
     private static let nanosecondsMax: UInt64 = 20_000_000
     private static let bytesMax: Int = 4 << 20
     /// Even a script that only reads needs space for its log entry.
     private static let fullDiskBytesMax: Int = 64 << 10
     private static let conflictsMax: Int = 16
+
+    private typealias Applied = Result<GroupReply, KvError>
+    private static let conflict: Applied = .success(.refused(.busy(CommandRefusal.scriptConflict.message)))
 
     private struct Attempt: Sendable {
         let request: Request
@@ -95,11 +99,11 @@ final class ScriptRound {
         let isRetry: Bool = try request.session.map { try isExecuted($0, in: rows) } ?? false
         return try ScriptRecorder.resolve(transaction, on: rows) { call, recorder in
             // Apply returns the first attempt's result. A slow script would otherwise time out on every retry.
-            if isRetry { return .error("ERR the script was already executed") }
+            if isRetry { return recorder.invalidate(call) }
             let session: ScriptSession = ScriptSession(
                 call, recorder, rights: rights, reportedTime: time?.reportedTime(shardTime: rows.now) ?? rows.now,
                 seed: pipeline.host.nanoseconds)
-            return session.finish(try interpreter.run(call, host: session.execute))
+            return try session.finish(interpreter.run(call, host: session.execute))
         }
     }
 
@@ -114,19 +118,46 @@ final class ScriptRound {
         shards = [:]
         snapshot.take()?.close()
         guard !attempts.isEmpty else { return done(Self.retries([], of: [], pipeline)) }
-        let progress = Mutex((pending: attempts.count, conflicts: [Int]()))
-        group.propose(entries, isUrgent: false) { [attempts, pipeline] index, result in
-            let isConflict = result == .success(.refused(.busy(CommandRefusal.scriptConflict.message)))
+        let start = pipeline.supports(.scriptConfirmation) ? group.appliedIndex : nil
+        let progress = Mutex(
+            (
+                pending: attempts.count,
+                results: [Applied](repeating: .failure(.unconfirmedScript), count: attempts.count)
+            ))
+        group.propose(entries, isUrgent: false) { [attempts, pipeline, group] index, result in
+            let results: [Applied]? = progress.withLock { progress in
+                progress.results[index] = result
+                progress.pending -= 1
+                return progress.pending == 0 ? progress.results : nil
+            }
+            guard let results else { return }
+            // Without a retry, the next round need not wait for the confirmation.
+            let hasConflict = results.contains(Self.conflict)
+            let finish: @Sendable (Bool) -> Void = { isConfirmed in
+                let conflicts = Self.reply(to: attempts, results, isConfirmed: isConfirmed, pipeline)
+                if hasConflict { done(Self.retries(conflicts, of: attempts, pipeline)) }
+            }
+            if let start, results.contains(where: { (try? $0.get()) != nil }) {
+                group.confirmScripts(after: start, done: finish)
+            } else {
+                finish(true)
+            }
+            if !hasConflict { done(Self.retries([], of: [], pipeline)) }
+        }
+    }
+
+    /// Returns the positions of the conflicts, which get no reply yet.
+    private static func reply(
+        to attempts: [Attempt], _ results: [Applied], isConfirmed: Bool, _ pipeline: RequestPipeline
+    ) -> [Int] {
+        attempts.indices.filter { index in
+            let result = isConfirmed ? results[index] : results[index].flatMap { _ in .failure(.unconfirmedScript) }
+            guard result != conflict else { return true }
             if case .success(.transacted) = result {
                 attempts[index].request.operation = .execute(attempts[index].effects)
             }
-            if !isConflict { pipeline.applied(attempts[index].request, result) }
-            let conflicts: [Int]? = progress.withLock { progress in
-                if isConflict { progress.conflicts.append(index) }
-                progress.pending -= 1
-                return progress.pending == 0 ? progress.conflicts.sorted() : nil
-            }
-            if let conflicts { done(Self.retries(conflicts, of: attempts, pipeline)) }
+            pipeline.applied(attempts[index].request, result)
+            return false
         }
     }
 

@@ -14,6 +14,7 @@ extension RequestPipeline: KvHandler {
         for request in requests {
             do throws(KvError) {
                 guard request.cluster == 0 || cluster == 0 || request.cluster == cluster else { throw .anotherCluster }
+                guard work.admits(isForwarded: request.isForwarded) else { throw .stopping }
                 process(try decode(request, sink, budget: &budget), in: &submission)
             } catch {
                 sink.send(KvResponse(id: request.id, error))
@@ -58,4 +59,8 @@ extension RequestPipeline: KvHandler {
             throw KvError(.invalidArgument, "\(error); clients must use `steps`")
         }
     }
+}
+
+extension KvRequest {
+    fileprivate var isForwarded: Bool { if case .batch = body { true } else { onBehalfOf != nil } }
 }

@@ -9,6 +9,10 @@ internal import Synchronization
 extension RequestPipeline {
     func forward(_ request: Request) {
         request.routing = .remote
+        if request.kind == .leaderWrite {
+            work.begin(.request)
+            work.end(exchange(&request.kind, with: .request))
+        }
         guard !request.isRead, let batch = request.batch, batch.traits.contains(.returnsValues) else {
             return send(request, leaving: nil)
         }
@@ -37,6 +41,7 @@ extension RequestPipeline {
         let (caller, principal) = (request.caller, request.caller.principal)
         forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : principal.description
         forwarded.timeout = caller.remainingTime
+        forwarded.needsOutcome = caller === requeuer.caller || request.session == nil && request.batch?.hasPop == true
         forwarded.isAbandoned = { caller.isGone }
         host.forward(forwarded, done: done)
     }

@@ -7,11 +7,13 @@ extension RequestPipeline {
         let error: KvError? = if case .failed(let error) = result { error } else { nil }
         if request.routing != .remote { group?.count(request, executed: 1, error: error) }
         request.sink.send(KvResponse(id: request.id, request.sessionMask.map { unmask(result, $0) } ?? result))
+        work.end(request.kind)
     }
 
     func reply(to request: Request, executed outcome: CommandOutcome) {
         let count = request.single != nil ? 1 : request.batch?.executedCount(results: outcome.answers.count) ?? 1
         group?.count(request, executed: count, error: nil)
         request.sink.send(outcome, for: request.id)
+        work.end(request.kind)
     }
 }

@@ -25,7 +25,8 @@ extension RequestPipeline {
         guard request.routing == .localFirst, group == nil || !request.isSlotlessScript else { return }
         // The forwarder's session lets a popped element survive a change of leader, so even a leader forwards pops.
         let needsSession: Bool =
-            !request.isRead && request.session == nil && request.batch?.traits.contains(.consumes) == true
+            !request.isRead && request.session == nil
+            && (request.caller === requeuer.caller || request.batch?.traits.contains(.consumes) == true)
         if let group, !needsSession, request.isFollowerRead || group.isLeader,
             routes.owner(of: request.shard).map({ $0 == group.layout.gid }) != false
         {

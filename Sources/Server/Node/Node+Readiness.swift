@@ -1,4 +1,5 @@
 internal import FlotillaAuth
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftHost
@@ -11,6 +12,7 @@ extension Node {
     /// second everything that the leader had committed at the start of the check.
     func readinessProblems() async -> [String] {
         if let failure { return [failure.description] }
+        if work.isStopping { return ["the node is stopping"] }
         let own: NodeStatus = status
         if let problem = own.participationProblem { return [problem] }
         guard access.authorizer.isConfirmed else { return [Authorizer.unconfirmed.message] }

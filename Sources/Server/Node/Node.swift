@@ -1,5 +1,6 @@
 internal import Bytes
 internal import Engines
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTelemetry
 internal import Keyspace
@@ -37,6 +38,7 @@ final class Node<Machine: StateMachine>: Sendable {
     let access: AccessControl
     let fence: NodeFence = NodeFence()
     let integrity: ReplicaIntegrity
+    let work: OpenWork = OpenWork()
     let compaction: CompactionJob = CompactionJob()
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>

@@ -89,6 +89,12 @@ final class LocalGroup: GroupReplica {
         host.propose(entries[last], isUrgent: isUrgent) { done(last, self.convert($0)) }
     }
 
+    var appliedIndex: LogIndex { node.host?.status.applied ?? 0 }
+
+    func confirmScripts(after index: LogIndex, done: @escaping @Sendable (Bool) -> Void) {
+        node.host?.confirmResults(after: index, done) ?? done(false)
+    }
+
     func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) {
         guard let host = node.host else { return body(nil) }
         host.read { if case .ready(let snapshot) = $0 { body(snapshot) } else { body(nil) } }

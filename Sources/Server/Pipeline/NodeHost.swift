@@ -3,17 +3,19 @@ internal import FlotillaAuth
 internal import FlotillaClientCore
 internal import FlotillaPipeline
 internal import Keyspace
+internal import Logging
 internal import RaftHost
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
 final class NodeHost: PipelineHost {
     /// A group node shares its shard map with it, so that forwarding works during a controller outage.
     let forwarder: FlotillaClient
+    private let log: Logger
     private let access: AccessControl
     private let readClusterID: @Sendable () -> [UInt8]
 
-    init(_ options: ServeOptions, access: AccessControl, clusterID: @escaping @Sendable () -> [UInt8]) {
-        (self.access, readClusterID) = (access, clusterID)
+    init(_ options: ServeOptions, access: AccessControl, log: Logger, clusterID: @escaping @Sendable () -> [UInt8]) {
+        (self.access, self.log, readClusterID) = (access, log, clusterID)
         var clientOptions = FlotillaClient.Options()
         clientOptions.security = options.clientSecurity
         let stored = ControllerContact.storedMembers(in: options.directory).filter { !options.controllers.contains($0) }
@@ -28,6 +30,10 @@ final class NodeHost: PipelineHost {
 
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
         forwarder.forward(request, done: done)
+    }
+
+    func reportLoss(from key: [UInt8], because reason: String) {
+        log.error("undelivered elements of the key \(quoted(key)) may be lost: \(reason)")
     }
 }
 

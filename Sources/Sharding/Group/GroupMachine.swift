@@ -159,10 +159,12 @@ public struct GroupMachine: StateMachine {
             }
             var session: PlainStamp? = stamp.map(PlainStamp.init)
             session?.keepsLargeResults = batch.count > 1 || batch.first.traits.contains(.typed)
-            return try write(to: batch.first.key, session, at: entry.index, in: &context) {
+            let reply = try write(to: batch.first.key, session, at: entry.index, in: &context) {
                 (machine, place, context) throws(EngineError) in
                 try machine.execute(batch, at: place, &context)
             }
+            if batch.first.traits.contains(.scriptEffects) { context.recordResult(reply.digest(at: entry.index)) }
+            return reply
         case .passTime:
             var keysLeft = Self.keysEndedAtOnce
             var garbage: RowBudget = .garbage
@@ -397,7 +399,7 @@ public struct GroupMachine: StateMachine {
             invariant(
                 sessions.keys[place] == sessionKey,
                 "entry \(index) has lost its session of shard \(shard) while it was executed")
-            if stamp.keepsLargeResults, case .transacted(let outcome) = answer,
+            if case .transacted(let outcome) = answer, stamp.keepsLargeResults || version.supports(.largeResults),
                 !sessions.values[place].keepsInline(outcome)
             {
                 try setRow(

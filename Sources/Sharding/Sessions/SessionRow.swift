@@ -202,7 +202,7 @@ public enum SessionLimits {
     /// Bytes of a session's row in one shard: 4,000 answers of puts whose client has not said that it has them, fewer of
     /// appends. With `sessionsMax` it bounds what the sessions of a shard take: 128 MiB.
     public static let answerBytesMax = 8_192
-    /// What a transaction has answered is kept for a retry up to so many bytes; of longer ones only that they were executed.
+    /// A larger result gets a row of its own. Before cluster version 4, that of a single native transaction is dropped.
     public static let outcomeBytesMax = 1_024
     /// A session's end may lie this far ahead of log time.
     public static let lifetimeMax: Milliseconds = 25 * 3600 * 1000

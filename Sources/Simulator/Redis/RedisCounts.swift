@@ -11,10 +11,11 @@ package struct RedisCounts: Sendable, Codable {
         case wakeups = "served after blocking"
         case tooNew = "commands newer than the cluster"
         case closes = "closed connections"
-        /// Known limit: the element of a blocking pop is lost if its client or node is gone before the reply.
-        case undelivered = "undelivered elements"
-        /// Known limit: a session does not keep the large result of a string command.
-        case forgotten = "forgotten results"
+        case stops = "graceful stops"
+        case requeued = "requeued elements"
+        case outvoted = "outvoted script rounds"
+        /// The client's node died before the reply, or an outage outlasted its session.
+        case lost = "elements lost with their node or session"
     }
 
     private var counts: [String: Int] = [:]

@@ -12,9 +12,10 @@ package struct RedisHistory {
         /// The number of writes that had been executed when it was sent.
         let sentAt: Int
         var execution: (position: Int, reply: [String])?
-        /// Its client has learned that it had no effect.
+        /// Its client has learned that it had no effect, or its element was requeued.
         var isVoid: Bool = false
 
+        var isPop: Bool { commands.count == 1 && ["BLPOP", "LMPOP", "BZPOPMIN"].contains(commands[0][0]) }
         var isBlocking: Bool { commands.count == 1 && (commands[0][0].first == "B" || commands[0].contains("BLOCK")) }
     }
 
@@ -23,6 +24,9 @@ package struct RedisHistory {
     private var states: [RedisModel] = [RedisModel()]
     /// By connection: the last executed operation, and the position of the last answered one.
     private var (lastWrites, positions): ([Int: Int], [Int: Int]) = ([:], [:])
+
+    /// Pops whose element is neither delivered nor requeued yet.
+    private(set) var unsettledPops: [(id: Int, connection: Int)] = []
 
     package init() {}
 
@@ -48,6 +52,19 @@ package struct RedisHistory {
         }
         operations[id].execution = (states.count, reply)
         states.append(state)
+        if operation.isPop, reply != RedisModel.null { unsettledPops.append((id, operation.connection)) }
+    }
+
+    /// A node has executed `LPUSH key element` or `ZADD key score member`.
+    package mutating func requeued(_ words: [String]) throws(Violation) {
+        let popped = [words[1]] + words[2...].reversed()
+        guard let index = unsettledPops.firstIndex(where: { operations[$0.id].execution?.reply == popped }) else {
+            throw Violation(sentence: "\(popped.map { $0.prefix(20) }) is requeued, but no undelivered pop holds it")
+        }
+        operations[unsettledPops.remove(at: index).id].isVoid = true
+        var state = states[states.count - 1]
+        _ = state.execute([words])
+        states.append(state)
     }
 
     package mutating func refused(_ id: Int) throws(Violation) {
@@ -63,6 +80,8 @@ package struct RedisHistory {
         if let (position, expected) = operation.execution {
             guard reply == expected else { throw violation(id, "returns \(reply) instead of \(expected)") }
             guard position > earliest else { throw violation(id, "has overtaken a read of its connection") }
+            guard !operation.isVoid else { throw violation(id, "returns an element that was requeued") }
+            unsettledPops.removeAll { $0.id == id }
             positions[operation.connection] = position
             return
         }

@@ -41,6 +41,9 @@ struct RedisModel {
         case "RPUSH":
             self[key].append(words[2])
             return [String(self[key].count)]
+        case "LPUSH":
+            self[key].insert(words[2], at: 0)
+            return [String(self[key].count)]
         case "LPOP": return pop(from: [key]).suffix(1)
         case "LMPOP": return pop(from: words[2...3])
         case "BLPOP": return pop(from: words.dropFirst().dropLast())

@@ -30,9 +30,17 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
         conversation.seed = seed
         scheduler = CommandScheduler(conversation, frontEnd.pipeline, Caller(origin: .unknown))
         scheduler.delegate = self
-        scheduler.mailbox = Mailbox(scheduler.caller, UnlimitedBudget()) { [host] in
+        scheduler.open(UnlimitedBudget()) { [host] in
             host.emit { world, node in world.after(world.delay(3) - 1, on: node) { try $0.serve(connection: number) } }
         }
+    }
+
+    var isReleased: Bool { scheduler.mailbox == nil }
+
+    func close(discardingInput: Bool) {
+        state = .closed
+        scheduler.close(discardingInput: discardingInput)
+        scheduler.drain(mustFreeMemory: false)
     }
 
     func send(_ words: [String], for operation: Int?) {

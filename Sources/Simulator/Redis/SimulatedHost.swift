@@ -21,6 +21,10 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
         AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
     /// gRPC requests without a response.
     var openRequests: Int = 0
+    /// A session has expired before the outcome of a pop or requeue was known. Simulated sessions last only seconds.
+    var hasOutlivedSession: Bool = false
+    /// Scripts for which this replica reports another result than the others.
+    var divergentScripts: [LogIndex] = []
     var fence: Fence?
     private unowned let node: WorldNode
     private let life: UInt64
@@ -68,7 +72,20 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
     }
 
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
-        emit { try $0.forward(request, from: $1, done: done) }
+        emit { world, node in
+            try world.forward(request, from: node) { result in
+                if request.needsOutcome, case .failed(let error) = result,
+                    error.message.hasPrefix("the session expired")
+                {
+                    self.hasOutlivedSession = true
+                }
+                done(result)
+            }
+        }
+    }
+
+    func reportLoss(from key: [UInt8], because reason: String) {
+        if !hasOutlivedSession { emit { world, _ in try world.violate("a requeue fails: \(reason)") } }
     }
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool {
@@ -121,6 +138,20 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
             }
             emit { $0.wait(waiter, .propose(entry), on: $1, isClient: !isUrgent) }
         }
+    }
+
+    var appliedIndex: LogIndex { replica.driver.core.applied }
+
+    func confirmScripts(after index: LogIndex, done: @escaping @Sendable (Bool) -> Void) {
+        let diverges = divergentScripts.contains { $0 > index }
+        let waiter = WorldNode.Waiter.read { [replica] world, result in
+            let isConfirmed = (try? result.get()) != nil
+            if isConfirmed, diverges, replica.driver.core.membership.quorum > 1 {
+                try world.violate("a script is confirmed, although no quorum has its result")
+            }
+            done(isConfirmed)
+        }
+        emit { $0.wait(waiter, .confirmResults(after: index), on: $1) }
     }
 
     func read(_ body: @escaping @Sendable ((any ReadView)?) -> Void) {

@@ -2,6 +2,7 @@ internal import FlotillaClientCore
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
+internal import RaftLog
 
 /// The request path of one simulated process.
 struct FrontEnd {
@@ -38,7 +39,19 @@ extension World {
     private mutating func tickFrontEnd(of node: Int) throws {
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
         if nodes[node].mayBeFenced { try updateFence(node) }
-        _ = nodes[node].frontEnd?.pipeline.waits?.tick()
+        _ = nodes[node].frontEnd?.pipeline.tick()
+        try checkElements(on: node)
+    }
+
+    /// Sometimes a replica reports another result for a script, as after reading a damaged row.
+    mutating func divergingResults(_ completion: WriteCompletion, on node: Int) -> WriteCompletion {
+        guard let first = completion.results.first, let host = nodes[node].frontEnd?.host, !isHealed, chance(4) else {
+            return completion
+        }
+        var changed = completion
+        changed.results[0].digest = random.next()
+        host.divergentScripts.append(first.index)
+        return changed
     }
 
     mutating func performEffects() throws {

@@ -22,7 +22,7 @@ extension World {
     mutating func runRedisClients() throws {
         guard now < options.faultyTime + options.healingTime / 4 else { return }
         queue.schedule(.redis { try $0.runRedisClients() }, at: now + delay(knobs.isSlow ? 300 : 40))
-        let open = redis.connections.filter { $0.state == .open && $0.host.isAlive }
+        let open = redis.connections.filter { $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping }
         guard open.count >= 2 + 2 * knobs.clients, let connection = open.randomElement(using: &random) else {
             return connect()
         }
@@ -32,6 +32,7 @@ extension World {
             deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
             deliver(.max, on: connection)
         }
+        if chance(1) { after(delay(20), on: connection.host.index) { try $0.beginShutdown(of: connection.host.index) } }
         guard chance(8) else { return }
         let isHalf = chance(50)
         after(delay(30), on: connection.host.index) { try $0.close(connection, onlyInput: isHalf) }
@@ -41,7 +42,7 @@ extension World {
         let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
         let isProxy = chance(70)
         guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random),
-            let frontEnd = frontEnd(of: node)
+            let frontEnd = frontEnd(of: node), !frontEnd.pipeline.work.isStopping
         else { return }
         let connection = SimulatedConnection(redis.connections.count, frontEnd, isProxy: isProxy, seed: random.next())
         note(node, "accepts Redis connection \(connection.number) in \(isProxy ? "proxy" : "cluster") mode")
@@ -94,8 +95,9 @@ extension World {
         guard connection.state == .open else { return }
         note(at: "r\(connection.number)", onlyInput ? "closes its side" : "vanishes")
         report.redis[.closes] += 1
-        connection.state = onlyInput ? .inputClosed : .closed
-        if onlyInput { connection.scheduler.closeInput() } else { connection.scheduler.close() }
+        guard onlyInput else { return connection.close(discardingInput: chance(20)) }
+        connection.state = .inputClosed
+        connection.scheduler.closeInput(silentMilliseconds: pick([0, 3_000]))
         try serve(connection: connection.number)
     }
 
@@ -108,15 +110,14 @@ extension World {
         _ = scheduler.receive()
         scheduler.input.beginTurn()
         scheduler.startCommands()
-        while let reply = scheduler.replies.popFinished()?.reply {
+        while let pending = scheduler.nextReply(isWritable: true), let reply = pending.reply {
+            if pending.isMuted { continue }
             guard !connection.outstanding.isEmpty else { try violate("connection \(number) gets an extra reply") }
             if let id = connection.outstanding.removeFirst() { try check(reply, to: id, on: connection) }
         }
         guard scheduler.isFinished else { return scheduler.startRound() }
         for case let id? in exchange(&connection.outstanding, with: []) { try redis.history.refused(id) }
-        connection.state = .closed
-        scheduler.close()
-        scheduler.drain(mustFreeMemory: false)
+        connection.close(discardingInput: true)
     }
 
     // MARK: - Checks
@@ -129,6 +130,8 @@ extension World {
         case .error where items == ["UNKNOWN"]:
             report.redis[.unknown] += 1
             if !connection.scheduler.isEnding { try violate("a connection continues after an unknown outcome") }
+        case .error(let text) where text.contains("pop was cancelled"):
+            if connection.state == .open { try violate("the pop of a connected client is cancelled") }
         case .error(let text) where Self.refusalCodes.contains(items[0]):
             note(at: "r\(connection.number)", text)
             report.redis[text.contains("upgrade finalize") ? .tooNew : .refusals] += 1
@@ -151,7 +154,9 @@ extension World {
             try violate("entry \(entry.index) is newer than its group's cluster version")
         }
         if reply == .refused(.busy(CommandRefusal.scriptConflict.message)) { report.redis[.conflicts] += 1 }
-        if reply == .forgotten { report.redis[.forgotten] += 1 }
+        if reply == .forgotten, !options.upgrades {
+            try violate("a session has dropped the result of entry \(entry.index)")
+        }
         guard case .transacted(let outcome) = reply else { return true }
         if let stamp, !redis.appliedStamps.insert(ClusterHistory.Stamp(stamp)).inserted {
             report.redis[.retries] += 1
@@ -159,6 +164,12 @@ extension World {
         }
         if batch.count > 1 { report.redis[.batches] += 1 }
         if batch.traits.contains(.scriptEffects) { report.redis[.scripts] += 1 }
+        if let words = Self.requeue(in: batch.first) {
+            note(node, "requeues an element at \(entry.index)")
+            report.redis[.requeued] += 1
+            try redis.history.requeued(words)
+            return true
+        }
         for index in 0..<batch.executedCount(results: outcome.answers.count) where !batch[index].isRead {
             guard let id = Self.operationID(in: batch[index]) else {
                 try violate("entry \(entry.index) matches no command")
@@ -167,6 +178,13 @@ extension World {
             try redis.history.executed(id)
         }
         return true
+    }
+
+    /// Clients send neither `LPUSH` nor `ZADD NX`.
+    private static func requeue(in transaction: Transaction) -> [String]? {
+        guard let command = transaction.commands[0] as? TypedCommand else { return nil }
+        let words = [command.spec.name.uppercased()] + command.arguments.map { String(decoding: $0, as: UTF8.self) }
+        return words[0] == "LPUSH" || words.contains("NX") ? words.filter { $0 != "NX" } : nil
     }
 
     /// The first mark counts, because a script's reply precedes the values that it has copied.
@@ -187,22 +205,7 @@ extension World {
     }
 
     mutating func checkRequestsEnded() throws {
-        for connection in redis.connections {
-            for case let id? in connection.outstanding
-            where redis.history.isBlocking(id) && redis.history.isExecuted(id) {
-                report.redis[.undelivered] += 1
-            }
-            if connection.host.isAlive, connection.scheduler.mailbox != nil {
-                try violate("Redis connection \(connection.number) is never released")
-            }
-        }
-        for node in nodes {
-            guard let frontEnd = node.frontEnd else { continue }
-            if frontEnd.host.openRequests > 0 || !frontEnd.forwarder.operations.isEmpty
-                || frontEnd.pipeline.waits?.blockedCount != 0
-            {
-                try violate("a request on \(node.name) never ends")
-            }
-        }
+        for node in nodes.indices { try checkIsIdle(node) }
+        if options.usesRedis { report.redis[.lost] += redis.history.unsettledPops.count }
     }
 }

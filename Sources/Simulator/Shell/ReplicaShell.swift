@@ -17,6 +17,7 @@ package class ReplicaShell {
         case propose([UInt8], token: UInt64?, isUrgent: Bool = false)
         case read(token: UInt64, isUrgent: Bool = false)
         case followerRead(token: UInt64)
+        case confirmResults(after: LogIndex, token: UInt64)
         case change(MembershipChange)
         case transfer(ReplicaID)
         case handOver
@@ -131,6 +132,7 @@ package class ReplicaShell {
         case .followerRead(let token):
             verdicts.append(.read(token: token, isTaken: driver.readOnAnyReplica(token: token)))
         case .change(let change): verdicts.append(.change(change, driver.propose(change)))
+        case .confirmResults(let index, let token): driver.confirmResults(after: index, token: token, now: now)
         case .handOver: _ = driver.handOver()
         case .transfer(let target): verdicts.append(.transfer(isTaken: driver.transferLeadership(to: target)))
         case .staged: driver.staged()

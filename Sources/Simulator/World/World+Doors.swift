@@ -91,6 +91,7 @@ extension World {
 
     enum Ask {
         case read, followerRead
+        case confirmResults(after: LogIndex)
         case propose([UInt8])
     }
 
@@ -105,6 +106,7 @@ extension World {
         switch ask {
         case .read: post(.read(token: token, isUrgent: isUrgent), to: node)
         case .followerRead: post(.followerRead(token: token), to: node)
+        case .confirmResults(let index): post(.confirmResults(after: index, token: token), to: node)
         case .propose(let payload): post(.propose(payload, token: token, isUrgent: isUrgent), to: node)
         }
     }

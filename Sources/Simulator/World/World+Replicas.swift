@@ -52,6 +52,10 @@ extension World {
             beginWriting(node)
         }
         for token in effects.readyReads { try readIsReady(token, node) }
+        if effects.isOutvoted {
+            report.redis[.outvoted] += 1
+            post(.handOver, to: node)
+        }
         for token in effects.failedReads { try refuse(token, isBusy: false, node) }
         for token in effects.unknownProposals { try outcomeUnknown(token, node) }
         for needed in effects.neededEntries { try readEntries(node, needed.peer, needed.from, needed.through) }
@@ -98,7 +102,7 @@ extension World {
         let written = try shell.write()
         try noteApplied(written.applied, node)
         try checkVersion(node)
-        for completion in written.completions { try completed(completion, node) }
+        for completion in written.completions { try completed(divergingResults(completion, on: node), node) }
         for answer in written.answers { try answered(answer.token, answer.reply, node) }
         for token in written.abandoned { try outcomeUnknown(token, node) }
         beginWriting(node)

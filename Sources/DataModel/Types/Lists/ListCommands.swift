@@ -12,11 +12,14 @@ enum ListCommands {
             CommandSpec("\(side)pushx", -3, .v3, .add, "Adds elements at the \(end) of an existing list.") {
                 try push($0, left: left, creates: false)
             },
-            CommandSpec("\(side)pop", -2, .v3, .pop, "Removes and returns elements at the \(end).") {
+            CommandSpec(
+                "\(side)pop", -2, .v3, .pop, pops: left ? .head : .tail, "Removes and returns elements at the \(end)."
+            ) {
                 try pop($0, left: left)
             },
             CommandSpec(
                 "b\(side)pop", -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
+                pops: left ? .head : .tail,
                 "Waits for an element and pops it from the \(end)."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
@@ -54,14 +57,24 @@ enum ListCommands {
         CommandSpec("linsert", 5, .v3, .add, "Inserts an element next to another one.", insert),
         CommandSpec("lrem", 4, .v3, .remove, "Removes occurrences of an element.", remove),
         CommandSpec("lpos", -3, .v3, .read, "Returns the indexes of an element.", positions),
-        CommandSpec("lmove", 5, .v3, .pop, keys: .two, "Moves an element to another list.", move),
-        CommandSpec("rpoplpush", 3, .v3, .pop, keys: .two, "Moves the tail element to another list's head.", move),
-        CommandSpec("blmove", 6, .v3, .pop, keys: .two, timeout: .last, "The blocking form of LMOVE.", move),
-        CommandSpec("brpoplpush", 4, .v3, .pop, keys: .two, timeout: .last, "The blocking form of RPOPLPUSH.", move),
         CommandSpec(
-            "lmpop", -4, .v3, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty list.", multiPop),
+            "lmove", 5, .v3, .pop, keys: .two, access: CommandSpec.moveAccess, "Moves an element to another list.", move
+        ),
         CommandSpec(
-            "blmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of LMPOP.",
+            "rpoplpush", 3, .v3, .pop, keys: .two, access: CommandSpec.moveAccess,
+            "Moves the tail element to another list's head.", move),
+        CommandSpec(
+            "blmove", 6, .v3, .pop, keys: .two, access: CommandSpec.moveAccess, timeout: .last,
+            "The blocking form of LMOVE.", move),
+        CommandSpec(
+            "brpoplpush", 4, .v3, .pop, keys: .two, access: CommandSpec.moveAccess, timeout: .last,
+            "The blocking form of RPOPLPUSH.", move),
+        CommandSpec(
+            "lmpop", -4, .v3, .pop, keys: .counted(countAt: 0), pops: .namedEnd, "Pops from the first non-empty list.",
+            multiPop),
+        CommandSpec(
+            "blmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, pops: .namedEnd,
+            "The blocking form of LMPOP.",
             multiPop),
     ]
 

@@ -5,7 +5,9 @@ enum SortedSetCommands {
     static let all: [CommandSpec] = members + pops(lowest: true) + pops(lowest: false)
 
     private static let members: [CommandSpec] = [
-        CommandSpec("zadd", -4, .v3, .update, "Adds members to a sorted set, or updates their scores.") {
+        CommandSpec(
+            "zadd", -4, .v3, .add, readsIf: hasIncrOption, "Adds members to a sorted set, or updates their scores."
+        ) {
             try add($0, increments: false)
         },
         CommandSpec("zincrby", 4, .v3, .update, "Adds to a member's score.") { try add($0, increments: true) },
@@ -24,22 +26,26 @@ enum SortedSetCommands {
         },
         CommandSpec("zscan", -3, .v3, .read, "Iterates over a sorted set.") { try SortedSetValue.scan($0) },
         CommandSpec(
-            "zmpop", -4, .v3, .pop, keys: .counted(countAt: 0), "Pops from the first non-empty sorted set.", multiPop),
+            "zmpop", -4, .v3, .pop, keys: .counted(countAt: 0), pops: .sortedSet,
+            "Pops from the first non-empty sorted set.", multiPop),
         CommandSpec(
-            "bzmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, "The blocking form of ZMPOP.",
+            "bzmpop", -5, .v3, .pop, keys: .counted(countAt: 1), timeout: .first, pops: .sortedSet,
+            "The blocking form of ZMPOP.",
             multiPop),
     ]
 
     private static func pops(lowest: Bool) -> [CommandSpec] {
         let (name, end): (String, String) = lowest ? ("zpopmin", "lowest") : ("zpopmax", "highest")
         return [
-            CommandSpec(name, -2, .v3, .pop, "Removes and returns the members with the \(end) scores.") { call in
+            CommandSpec(
+                name, -2, .v3, .pop, pops: .sortedSet, "Removes and returns the members with the \(end) scores."
+            ) { call in
                 let (key, count): ([UInt8], Int?) = (try call.next(), try call.popCount())
                 let popped: [ScoredMember] = try (call.open(key) as SortedSetValue).pop(count ?? 1, lowest: lowest)
                 return .list(count == nil ? .array : .pairs, popped.flatMap { $0.replies })
             },
             CommandSpec(
-                "b" + name, -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
+                "b" + name, -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last, pops: .sortedSet,
                 "Waits for a member and pops the \(end) one."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
@@ -72,6 +78,11 @@ enum SortedSetCommands {
             return entry.member != member
         }
         return .integer(fromEnd == reverse ? distance : set.count - 1 - distance)
+    }
+
+    /// The options end at the first score.
+    private static func hasIncrOption(_ arguments: [[UInt8]]) -> Bool {
+        arguments.dropFirst().prefix { Double(score: $0) == nil }.contains { $0.isKeyword("INCR") }
     }
 
     private struct AddOptions {

@@ -68,6 +68,7 @@ final class MessageStream: @unchecked Sendable {
         reader = MessageReader(bytesMax: connection.limits.messageBytesMax)
     }
 
+    var hasUnsentMessages: Bool { isDue || unsentBytes > 0 || hasEnded }
     var hasGreeted: Bool { head == nil }
 
     func begin(on eventLoop: any EventLoop) {

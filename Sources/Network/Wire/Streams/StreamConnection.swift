@@ -203,6 +203,12 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
         context.eventLoop.assumeIsolated().execute { context.close(mode: mode, promise: promise) }
     }
 
+    /// Whether a response waits for HTTP/2 flow control or for the socket. Call it on the event loop.
+    package static func hasUnsentMessages(on channel: any Channel) -> Bool {
+        let connection = try? channel.pipeline.syncOperations.handler(type: StreamConnection.self)
+        return connection?.streams.values.contains { $0.hasUnsentMessages } ?? false
+    }
+
     /// Tells the client which calls were accepted, so that it can safely retry later ones on another node. Completes
     /// when the frame is written, or after `goAwayWaitMax`.
     package static func sendGoAway(on channel: any Channel) -> EventLoopFuture<Void> {

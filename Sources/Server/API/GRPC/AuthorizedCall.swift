@@ -1,4 +1,5 @@
 internal import FlotillaAuth
+internal import FlotillaPipeline
 internal import GRPCCore
 internal import Keyspace
 internal import Wire
@@ -10,9 +11,17 @@ struct AuthorizedCall: Sendable {
     let principal: Principal
     let address: String
     let access: AccessControl
+    let work: OpenWork
 
-    /// A client can delay its request, so the permission that it had at the headers may be gone.
-    func recheck() throws(KvError) { try access.require(rule.permission, for: name, of: principal, from: address) }
+    /// Unless it throws, `end` must follow.
+    func begin() throws(KvError) {
+        // A client can delay its request, so the permission that it had at the headers may be gone.
+        try access.require(rule.permission, for: name, of: principal, from: address)
+        if rule.work == .leaderWrite, work.isStopping { throw .stopping }
+        rule.work.map(work.begin)
+    }
+
+    func end() { rule.work.map(work.end) }
 
     func audit(_ request: [UInt8]?, _ status: CallStatus?) {
         guard let request, let description = rule.describe?(request) else { return }

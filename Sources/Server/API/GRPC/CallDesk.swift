@@ -30,7 +30,7 @@ final class CallDesk: Sendable {
 
     init(
         _ services: [any RegistrableRPCService], access: AccessControl, gate: ConnectionGate, memory: MemoryBudget,
-        readiness: SharedReadiness
+        work: OpenWork, readiness: SharedReadiness
     ) {
         var router: RPCRouter<RouterTransport> = RPCRouter()
         var routes: [String: Route] = [:]
@@ -45,7 +45,8 @@ final class CallDesk: Sendable {
                 { account, principal, login, timeout in
                     let metadata: Metadata = timeout.map { ["grpc-timeout": .string($0)] } ?? [:]
                     let grant: AuthorizedCall = AuthorizedCall(
-                        name: name, rule: rule, principal: principal, address: login.address, access: access)
+                        name: name, rule: rule, principal: principal, address: login.address, access: access, work: work
+                    )
                     return StreamCall(
                         RoutedCall(method, metadata, transport, account, grant), budget: account, greets: false)
                 }

@@ -1,4 +1,5 @@
 package import FlotillaAuth
+internal import FlotillaPipeline
 internal import SwiftProtobuf
 internal import Wire
 
@@ -6,16 +7,18 @@ internal import Wire
 package struct CallRule: Sendable {
     package let permission: Permission
     var auditsDenials: Bool = true
+    /// How a shutdown waits for the call. It does not wait for long polls, backups or the calls of peers.
+    var work: OpenWork.Kind?
     /// Describes a request for the audit log; `nil` if the RPC is not audited.
     var describe: (@Sendable ([UInt8]) -> String?)?
 
     private static let user: CallRule = CallRule(permission: .authenticated)
-    private static let monitor: CallRule = CallRule(permission: .monitor)
+    private static let monitor: CallRule = CallRule(permission: .monitor, work: .request)
     private static let admin: CallRule = CallRule(permission: .admin)
     private static let node: CallRule = CallRule(permission: .node)
 
     private static func audited<Request: SwiftProtobuf.Message>(_: Request.Type) -> CallRule {
-        CallRule(permission: .admin) { try? Request(serializedBytes: $0).jsonString() }
+        CallRule(permission: .admin, work: .leaderWrite) { try? Request(serializedBytes: $0).jsonString() }
     }
 
     /// The standard gRPC services. Health is open like /readyz.
@@ -30,7 +33,7 @@ package struct CallRule: Sendable {
 
         "Auth/WhoAmI": user,
         "Auth/List": admin,
-        "Auth/Change": CallRule(permission: .admin) {
+        "Auth/Change": CallRule(permission: .admin, work: .leaderWrite) {
             try? AuthChange(
                 Flotilla_V1_AuthChangeRequest(serializedBytes: $0), password: nil, mask: SessionMask(high: 0, low: 0)
             ).description

@@ -1,5 +1,6 @@
 package import FlotillaAdmission
 internal import FlotillaHTTPService
+package import FlotillaPipeline
 package import FlotillaTLS
 package import GRPCCore
 public import Keyspace
@@ -36,13 +37,14 @@ public final class GRPCListener: Sendable {
     package init(
         _ endpoint: Address, tls: ServerTLS? = nil, access: AccessControl, services: [any RegistrableRPCService],
         connectionsMax: Int,
-        memory: MemoryBudget, isReady: @escaping @Sendable () async -> Bool = { true }
+        memory: MemoryBudget, work: OpenWork = OpenWork(), isReady: @escaping @Sendable () async -> Bool = { true }
     ) async throws {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
         for ledger in [memory.clients, memory.peers] { ledger.showsOut { gate.showOut($0) } }
-        let desk = CallDesk(services, access: access, gate: gate, memory: memory, readiness: SharedReadiness(isReady))
+        let desk = CallDesk(
+            services, access: access, gate: gate, memory: memory, work: work, readiness: SharedReadiness(isReady))
         let listening: NIOAsyncChannel<Void, Never>
         do {
             listening = try await gate.listen(
@@ -74,6 +76,11 @@ public final class GRPCListener: Sendable {
         accepting = Task { try await listening.executeThenClose { for try await _ in $0 {} } }
         routing = Task { try await GRPCServer(transport: desk.transport, router: desk.router).serve() }
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
+    }
+
+    /// Waits until clients have received the finished responses.
+    func flush(until deadline: ContinuousClock.Instant) async {
+        await gate.flush(until: deadline, hasOutput: StreamConnection.hasUnsentMessages)
     }
 
     /// Flushes finished responses and sends GOAWAY on every connection. Call it before the process exits.

@@ -106,7 +106,8 @@ final class RoutedCall: StreamSpeaker, ClosableRPCWriterProtocol {
                 return (state.request.take(), state.bell == nil)
             }
             guard !isGone else { return }
-            do throws(KvError) { try authorized.recheck() } catch { return conclude(.failed(RPCError(error))) }
+            do throws(KvError) { try authorized.begin() } catch { return conclude(.failed(RPCError(error))) }
+            defer { authorized.end() }
             let parts = AsyncThrowingStream<RPCRequestPart<[UInt8]>, any Error> { parts in
                 parts.yield(.metadata(metadata))
                 if let request { parts.yield(.message(request)) }

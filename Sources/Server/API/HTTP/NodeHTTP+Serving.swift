@@ -1,5 +1,6 @@
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
+internal import FlotillaPipeline
 internal import FlotillaTLS
 internal import Keyspace
 internal import Logging
@@ -8,7 +9,7 @@ internal import RaftLog
 extension StatusService {
     /// Serves metrics and health on the node's own address, if it was told a port.
     func serveHTTP(
-        connectionsMax: Int, memory: MemoryBudget
+        connectionsMax: Int, memory: MemoryBudget, requeuer: Requeuer? = nil
     ) async throws -> HTTPListener? {
         let options = node.options
         guard let port = options.httpPort else { return nil }
@@ -17,12 +18,14 @@ extension StatusService {
             failure: { node.failure?.description }, readiness: { await node.readinessProblems() },
             status: { try await status() },
             memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
-            certificates: options.tls?.certificates)
+            certificates: options.tls?.certificates, requeuer: requeuer)
         let listener = try await HTTPListener(
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax,
             memory: memory.peers
         ) {
-            await http.answer($0, access: node.access)
+            node.work.begin(.request)
+            defer { node.work.end(.request) }
+            return await http.answer($0, access: node.access)
         }
         node.servesHTTP(at: listener.endpoint)
         let scheme: String = options.tls == nil ? "http" : "https"

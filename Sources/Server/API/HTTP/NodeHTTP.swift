@@ -1,5 +1,6 @@
 package import FlotillaAuth
 package import FlotillaHTTPService
+package import FlotillaPipeline
 package import FlotillaTLS
 internal import FlotillaTelemetry
 package import Keyspace
@@ -14,18 +15,20 @@ package struct NodeHTTP: Sendable {
     let status: @Sendable () async throws -> NodeStatus
     let memory: @Sendable () -> MemoryUsage
     let certificates: CertificateStore?
+    let requeuer: Requeuer?
 
     package init(
         failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
         status: @escaping @Sendable () async throws -> NodeStatus,
         memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
-        certificates: CertificateStore? = nil
+        certificates: CertificateStore? = nil, requeuer: Requeuer? = nil
     ) {
         self.failure = failure
         self.readiness = readiness
         self.status = status
         self.memory = memory
         self.certificates = certificates
+        self.requeuer = requeuer
     }
 
     /// A path without a permission is not served.
@@ -52,6 +55,7 @@ package struct NodeHTTP: Sendable {
             do {
                 var page = MetricsPage.text(try await status(), process: .now, memory: memory())
                 if let certificates { page += MetricsPage.text(certificates.status) }
+                if let requeuer { page += MetricsPage.text(requeuer.counts) }
                 return .text(200, page, type: MetricsText.contentType)
             } catch { return .text(503, "no status: \(error)\n") }
         }

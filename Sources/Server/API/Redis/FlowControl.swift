@@ -63,16 +63,15 @@ final class FlowControl {
     }
 
     func closeIfFinished() {
-        if scheduler.isFinished, unflushedBytes == 0, channel.isActive { channel.close(promise: nil) }
+        guard scheduler.isFinished, unflushedBytes == 0, channel.isActive else { return }
+        guard scheduler.isStopping, channel.hasUnacknowledgedBytes else { return channel.close(promise: nil) }
+        if !exchange(&isProbing, with: true) { resume(after: .milliseconds(5)) { self.isProbing = false } }
     }
 
     /// Call it at the end of each turn.
     func update() {
         charge()
-        // A task without a delay could run before the event loop polls its sockets.
-        if scheduler.input.needsAnotherTurn, !exchange(&isYielding, with: true) {
-            resume(after: .microseconds(50)) { self.isYielding = false }
-        }
+        scheduleNextTurn()
         let reads = scheduler.isEnding || acceptsCommands && !scheduler.isBackedUp || readsAhead()
         if exchange(&isReading, with: reads) != reads { try? channel.syncOptions?.setOption(.autoRead, value: reads) }
         watchForStall()
@@ -86,10 +85,18 @@ final class FlowControl {
     func drain() {
         scheduler.drain(mustFreeMemory: memory.isFull(for: holder))
         charge()
+        scheduleNextTurn()
+    }
+
+    private func scheduleNextTurn() {
+        guard scheduler.input.needsAnotherTurn, !exchange(&isYielding, with: true) else { return }
+        // A task without a delay could run before the event loop polls its sockets.
+        resume(after: .microseconds(50)) { self.isYielding = false }
     }
 
     private func charge() {
-        let held = scheduler.heldBytes
+        // The connection limit no longer counts a closed connection, so the budget does.
+        let held = scheduler.isDraining ? max(scheduler.heldBytes, Self.freeBytes) : scheduler.heldBytes
         let old = exchange(&chargedBytes, with: held < Self.freeBytes ? 0 : held)
         if chargedBytes > old { memory.charge(chargedBytes - old, for: holder) }
         if chargedBytes < old { memory.give(old - chargedBytes, from: holder) }
@@ -98,6 +105,8 @@ final class FlowControl {
     /// Whether to read although no further command can start now.
     private func readsAhead() -> Bool {
         guard scheduler.conversation.isKnown else { return false }
+        // Unread input would hide that a blocked client has closed its connection.
+        if scheduler.isWaitingForElement { return true }
         if scheduler.input.backlogBytes < Self.readAheadBytes, !memory.isHalfFull { return true }
         guard !channel.isWritable else { return false }
         let taken = measure().takenBytes
@@ -110,7 +119,7 @@ final class FlowControl {
     private func resume(after delay: TimeAmount, _ prepare: @escaping () -> Void) {
         channel.eventLoop.assumeIsolated().scheduleTask(in: delay) {
             prepare()
-            self.resume?()
+            if self.scheduler.isDraining { self.drain() } else { self.resume?() }
         }
     }
 

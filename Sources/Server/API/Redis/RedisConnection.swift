@@ -10,8 +10,9 @@ internal import NIOCore
 internal import RaftHost
 
 /// The channel handler of one Redis client. It passes bytes and events to a `CommandScheduler`, and writes its replies.
-final class RedisConnection: ChannelInboundHandler {
+final class RedisConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     /// Marks a Redis connection among memory holders. Those of gRPC count from 1, and those of HTTP have the highest bit.
@@ -35,6 +36,10 @@ final class RedisConnection: ChannelInboundHandler {
     private var gateNumber: ConnectionTable.Number?
     private var loginDeadline: Scheduled<Void>?
     private var (isOpen, isWorking): (Bool, Bool) = (false, false)
+    /// The node has closed the connection, so its remaining input is discarded.
+    private var isEvicted: Bool = false
+    private var hasBlocked: Bool = false
+    private var lastInput: NIODeadline = .distantPast
     /// The gate does not count the connection as idle.
     private var isInUse: Bool = false
 
@@ -61,7 +66,7 @@ final class RedisConnection: ChannelInboundHandler {
             channel.close(promise: nil)
         }
         let (bound, boundContext) = (NIOLoopBound(self, eventLoop: loop), NIOLoopBound(context, eventLoop: loop))
-        scheduler.mailbox = Mailbox(scheduler.caller, budget) {
+        scheduler.open(budget) {
             loop.execute { bound.value.receive(boundContext.value) }
         }
         flow.resume = { self.work(context) }
@@ -70,16 +75,22 @@ final class RedisConnection: ChannelInboundHandler {
             loginDeadline = loop.assumeIsolated().scheduleTask(in: .seconds(AuthLimits.loginSeconds), requireLogin)
         }
         context.fireChannelActive()
+        if service.pipeline.work.isStopping { channel.close(promise: nil) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         isOpen = false
         service.meters.clients.end(id)
-        scheduler.close()
+        scheduler.close(discardingInput: isEvicted)
         flow.stop()
         loginDeadline.take()?.cancel()
         receive(context)
         context.fireChannelInactive()
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        isEvicted = true
+        context.close(mode: mode, promise: promise)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
@@ -87,6 +98,7 @@ final class RedisConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !scheduler.isEnding else { return }
         if case .none = identity { identify() }
+        lastInput = .now()
         unwrapInboundIn(data).withUnsafeReadableBytes { flow.buffer($0) }
     }
 
@@ -97,7 +109,12 @@ final class RedisConnection: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
-            scheduler.closeInput()
+            // The kernel counts a TLS close alert as data.
+            let silence = UInt64(clamping: (NIODeadline.now() - lastInput).nanoseconds / 1_000_000)
+            scheduler.closeInput(silentMilliseconds: identity == .plaintext ? channel.silentMilliseconds : silence)
+            work(context)
+        } else if event is ChannelShouldQuiesceEvent {
+            scheduler.stop()
             work(context)
         }
         context.fireUserInboundEventTriggered(event)
@@ -125,7 +142,7 @@ final class RedisConnection: ChannelInboundHandler {
         guard isOpen else { return flow.drain() }
         guard let reason = scheduler.receive() else { return work(context) }
         service.group.node.log.warning("closing Redis subscriber \(id) at \(address), because \(reason)")
-        context.close(promise: nil)
+        channel.close(promise: nil)
     }
 
     private func work(_ context: ChannelHandlerContext) {
@@ -137,12 +154,13 @@ final class RedisConnection: ChannelInboundHandler {
         repeat {
             if channel.isWritable { scheduler.startCommands() }
             wasFull = !flow.acceptsCommands
-            write(context)
-        } while wasFull && flow.acceptsCommands
+            repeat { write(context) } while isOpen && channel.isWritable && scheduler.hasReply
+        } while isOpen && wasFull && flow.acceptsCommands
         guard isOpen else { return }
         // Admission compares this connection with others by the bytes that each holds.
         flow.update()
         if channel.isWritable { scheduler.startRound() }
+        if scheduler.isWaitingForElement, !exchange(&hasBlocked, with: true) { channel.limitUnacknowledgedTime() }
         if isInUse == (scheduler.replies.count == 0 && scheduler.conversation.subscriptions.isEmpty), let gateNumber {
             isInUse.toggle()
             if isInUse { gate.begin(gateNumber) } else { gate.end(gateNumber) }
@@ -173,7 +191,9 @@ final class RedisConnection: ChannelInboundHandler {
             let now = HostClock.nanoseconds()
             service.meters.answered(name, times: run.count, from: start, to: now, of: id) { words.shortened }
         }
-        while let pending = scheduler.replies.popFinished(), let reply = pending.reply {
+        while let pending = scheduler.nextReply(isWritable: channel.isWritable && bytes.count < FlowControl.freeBytes),
+            let reply = pending.reply
+        {
             if bytes.isEmpty {
                 bytes.reserveCapacity(min(reply.payloadBytes * (scheduler.replies.count + 1), FlowControl.freeBytes))
             }

@@ -40,6 +40,12 @@ final class RedisListener: Sendable {
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
     }
 
+    /// Stops accepting. Each connection closes after the replies to its running commands.
+    func drain() {
+        runner.cancel()
+        for channel in gate.channels { channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+    }
+
     func stop() {
         runner.cancel()
         gate.close()

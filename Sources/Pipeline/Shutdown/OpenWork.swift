@@ -1,0 +1,52 @@
+internal import Synchronization
+
+/// Counts the work that a node finishes before it stops, and refuses new requests during a `Shutdown`.
+package final class OpenWork: Sendable {
+    package enum Kind: Sendable {
+        case request
+        /// A write without a session. A change of leader would leave its outcome unknown.
+        case leaderWrite
+        /// A Redis connection or a requeue, which may start further requests.
+        case client
+    }
+
+    package enum Admission: UInt8, AtomicRepresentable, Sendable {
+        case all
+        /// The node's own pops and requeues arrive as forwarded requests too.
+        case forwarded
+        case none
+    }
+
+    private let requests: Atomic<Int> = Atomic(0)
+    private let leaderWrites: Atomic<Int> = Atomic(0)
+    private let clients: Atomic<Int> = Atomic(0)
+    private let admission: Atomic<Admission> = Atomic(.all)
+
+    package init() {}
+
+    package var isStopping: Bool { admission.load(ordering: .relaxed) != .all }
+
+    func admit(_ admitted: Admission) { admission.store(admitted, ordering: .sequentiallyConsistent) }
+
+    @inline(__always)
+    func admits(isForwarded: @autoclosure () -> Bool) -> Bool {
+        switch admission.load(ordering: .relaxed) {
+        case .all: true
+        case .forwarded: isForwarded()
+        case .none: false
+        }
+    }
+
+    package func begin(_ kind: Kind) { add(1, to: kind) }
+    package func end(_ kind: Kind) { add(-1, to: kind) }
+    package func count(_ kind: Kind) -> Int { add(0, to: kind) }
+
+    @discardableResult
+    private func add(_ change: Int, to kind: Kind) -> Int {
+        switch kind {
+        case .request: requests.add(change, ordering: .acquiringAndReleasing).newValue
+        case .leaderWrite: leaderWrites.add(change, ordering: .acquiringAndReleasing).newValue
+        case .client: clients.add(change, ordering: .acquiringAndReleasing).newValue
+        }
+    }
+}

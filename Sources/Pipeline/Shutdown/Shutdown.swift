@@ -1,0 +1,55 @@
+/// Decides the steps of a graceful stop. The replica runs until the end.
+///
+///     draining ──Redis connections and requeues ended──> finishing ──all requests answered──> exit
+///
+/// While draining, the node accepts only forwarded requests. While finishing, it accepts none. A leader transfers
+/// leadership as soon as no write depends on it.
+package struct Shutdown: Sendable {
+    package enum Step: Sendable, Equatable {
+        /// Stop the Redis listener, and call `CommandScheduler.stop` for each connection.
+        case drainConnections
+        case transferLeadership
+        /// Close the remaining Redis connections, which requeues their undelivered elements.
+        case closeConnections
+        case exit(isComplete: Bool)
+    }
+
+    /// All times are in milliseconds. `advance` must be called at this interval.
+    package static let pollInterval: UInt64 = 5
+    private static let transferInterval: UInt64 = 500
+    /// If all nodes stop together, they keep their quorum for each other's pops.
+    private static let redisLinger: UInt64 = 300
+    /// The latest time of each step. The last is below the 10 s after which Docker sends SIGKILL.
+    package static let deadlines: (transfer: UInt64, close: UInt64, exit: UInt64) = (2_000, 5_000, 7_000)
+
+    private let work: OpenWork
+    private let linger: UInt64
+    private var start: UInt64?
+    private var nextTransfer: UInt64 = 0
+    private var (hasClosed, isFinishing): (Bool, Bool) = (false, false)
+
+    package init(_ work: OpenWork, servesRedis: Bool) {
+        (self.work, linger) = (work, servesRedis ? Self.redisLinger : 0)
+    }
+
+    package mutating func advance(now: UInt64, isLeader: Bool) -> Step? {
+        guard let elapsed = start.map({ now - $0 }) else {
+            start = now
+            work.admit(.forwarded)
+            return .drainConnections
+        }
+        let hasWrites = work.count(.leaderWrite) > 0
+        if isFinishing, !hasWrites, work.count(.request) == 0 { return .exit(isComplete: true) }
+        if elapsed >= Self.deadlines.exit { return .exit(isComplete: false) }
+        if isLeader, elapsed >= nextTransfer, !hasWrites || elapsed >= Self.deadlines.transfer {
+            nextTransfer = elapsed + Self.transferInterval
+            return .transferLeadership
+        }
+        if elapsed >= Self.deadlines.close, !exchange(&hasClosed, with: true) { return .closeConnections }
+        if elapsed >= linger, work.count(.client) == 0 {
+            isFinishing = true
+            work.admit(.none)
+        }
+        return nil
+    }
+}
