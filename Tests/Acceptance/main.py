@@ -41,6 +41,7 @@ import placement_checks  # noqa: F401
 import redis_application_checks  # noqa: F401
 import redis_blocking_checks  # noqa: F401
 import redis_checks  # noqa: F401
+import redis_delivery_checks  # noqa: F401
 import redis_differential_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
 import redis_mode_checks  # noqa: F401

@@ -1,4 +1,4 @@
-"""Unchanged Redis applications. CI runs Sidekiq, and scripts/check applications runs all of them."""
+"""Unchanged Redis applications. The full test run has Sidekiq, and scripts/check applications runs all of them."""
 
 import binascii
 import contextlib
@@ -10,6 +10,7 @@ from pathlib import Path
 
 from checks import check
 from harness import ROOT, Cluster, require, wait_for
+from redis_delivery_checks import restart
 from redis_mode_checks import follower_of
 
 DIRECTORY = Path(ROOT, "Tests", "Applications")
@@ -41,7 +42,7 @@ def started(words, log, **options):
 
 
 def run_application(name, engine, count=2000):
-    """Kills the leader and migrates the database while jobs are enqueued and run. Returns a summary."""
+    """Restarts each node, kills the leader and migrates the database while jobs run. Returns a summary."""
     with Cluster(engine, controllers=1, resp=["--resp-standalone", "--resp-flush"]).up() as cluster:
         shard = binascii.crc_hqx(b"db0", 0) % 16384 * cluster.shards // 16384
         source = cluster.query()["shards"][shard]
@@ -58,31 +59,35 @@ def run_application(name, engine, count=2000):
             started(producer, path / "producer.log", env=environment, stdin=subprocess.PIPE, stdout=output) as process,
         ):
 
-            def enqueue(third):
-                before = len(done.read_text()) if third else 0
-                process.stdin.write(b"".join(b"%d\n" % number for number in range(third, count, 3)))
+            def enqueue(part):
+                before = len(done.read_text()) if part else 0
+                process.stdin.write(b"".join(b"%d\n" % number for number in range(part, count, 8)))
                 process.stdin.flush()
                 wait_for("running jobs", lambda: len(done.read_text()) > before + 100, 300, 0.01)
 
             def missing():
                 return set(acknowledged.read_text().split()) - set(done.read_text().split())
 
-            enqueue(0)
+            for part, node in enumerate(cluster.group(source) * 2):
+                wait_for("a healthy cluster", lambda: cluster.cli("health")[0] == 0, 60)
+                enqueue(part)
+                restart(cluster, node)
+            wait_for("a healthy cluster", lambda: cluster.cli("health")[0] == 0, 60)
             victim = cluster.leader(source)
             if victim is survivor:
                 victim = follower_of(cluster, source)
                 cluster.run("group", "transfer-leader", "--gid", str(source), "--to", str(victim.number))
-            enqueue(1)
+            enqueue(6)
             victim.kill()
             cluster.leader(source)
-            enqueue(2)
+            enqueue(7)
             cluster.move(shard, 201 - source)
             process.stdin.close()
             require(process.wait(600) == 0, "the producer failed")
             cluster.wait_settled()
             wait_for("every acknowledged job", lambda: require(not (left := missing()), f"{left}") is None, 600)
         enqueued, runs = len(acknowledged.read_text().split()), done.read_text().split()
-        require(enqueued >= count - 10, f"only {enqueued} of {count} jobs were acknowledged")
+        require(enqueued == count, f"only {enqueued} of {count} jobs were acknowledged")
         return f"{enqueued} acknowledged, {len(set(runs))} ran, {len(runs) - len(set(runs))} ran twice"
 
 

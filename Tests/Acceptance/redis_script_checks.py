@@ -130,3 +130,26 @@ def redis_scripts_have_the_callers_permissions(engine):
             ]:
                 found = client("EVAL", f"return redis.call({call})", 1, "{t}a")
                 require(reply in str(found), f"{call}: {found}")
+
+
+@check(["rocksdb"])
+def redis_permission_errors_lose_no_element(engine):
+    with AuthCluster(engine, groups=(100,), resp=["--resp-standalone"]).up() as cluster:
+        cluster.add_user("app", "--read-write", "{db0}own", "--read", "{db0}in", "--write", "{db0}out")
+        cluster.enable()
+        client = Redis(cluster, "app")
+        client.pipeline(["RPUSH", "own", "a", "b"], ["SADD", "own:set", "a"])
+        for words in [
+            ("EVAL", "return 1", 1, "forbidden"),
+            ("EVAL", "redis.call('rpush', KEYS[2], redis.call('lpop', KEYS[1]))", 2, "own", "forbidden"),
+            ("EVAL", "redis.pcall('rpush', KEYS[2], redis.call('lpop', KEYS[1]))", 2, "own", "in"),
+            ("EVAL", "redis.call('rpush', 'undeclared', redis.call('lpop', 'own'))", 0),
+            ("EVAL", "redis.call('publish', 'channel', redis.call('lpop', 'own'))", 0),
+            ("ZADD", "out:z", "XX", "incr", 0, "m"),
+            ("LMOVE", "out", "own", "LEFT", "LEFT"),
+            ("SMOVE", "own:set", "in", "a"),
+        ]:
+            require("NOPERM" in str(found := client(*words)), f"{words}: {found}")
+        equal(client("EVAL", "return redis.call('llen', KEYS[1]) + redis.call('llen', KEYS[2])", 2, "own", "in"), 2)
+        allowed = ["ZADD out:z GT 1 incr", "LMOVE own out LEFT LEFT", "BRPOPLPUSH own out 0", "SMOVE own:set out:set a"]
+        equal(client.pipeline(*map(str.split, allowed)), [1, b"a", b"b", 1])

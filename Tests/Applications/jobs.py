@@ -44,9 +44,11 @@ else:
 def produce():
     """Enqueues each number of the standard input, and prints those that were acknowledged."""
     for line in sys.stdin:
-        try:
-            enqueue(int(line), "x" * 2000)
-            print(int(line), flush=True)
-        except Exception as error:
-            print(error, file=sys.stderr)
-            time.sleep(0.1)
+        for _ in range(300):
+            try:
+                enqueue(int(line), "x" * 2000)
+                print(int(line), flush=True)
+                break
+            except Exception as error:
+                print(error, file=sys.stderr)
+                time.sleep(0.1)

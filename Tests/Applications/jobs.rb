@@ -11,6 +11,7 @@ end
 
 if $PROGRAM_NAME == __FILE__
   $stdout.sync = true
+  failures = 0
   $stdin.each_line do |line|
     # Scheduled jobs pass through a sorted set and a script.
     RecordJob.perform_in((line.to_i % 10).zero? ? 1 : 0, line.to_i, "x" * 2000)
@@ -18,5 +19,6 @@ if $PROGRAM_NAME == __FILE__
   rescue StandardError => e
     warn e
     sleep 0.1
+    retry if (failures += 1) < 1000
   end
 end

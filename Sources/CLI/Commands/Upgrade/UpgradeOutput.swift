@@ -31,6 +31,8 @@ struct UpgradeOutput: Encodable {
         .timeBounds: "TTL bounds across migrations and past clock errors",
         .uniqueKeyVersions: "unique key versions after forced commands",
         .absenceGuards: "WATCH on absent keys",
+        .largeResults: "results above 1 KiB for retried string commands and transactions",
+        .scriptConfirmation: "quorum confirmation of scripts",
     ]
 
     var state: State
