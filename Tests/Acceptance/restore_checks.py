@@ -293,11 +293,11 @@ def restored_group_refuses_an_empty_directory(engine):
 @check(["lmdb"], waits=True)
 def reloading_a_lost_group_leaves_other_groups_alone(engine):
     with Cluster(engine, replicas=1, controllers=1, shards=4).up() as cluster:
-        # Group 100 owns "b" and "c", and group 101 owns "a" and "d".
+        # Group 100 owns "b" and "d", and group 101 owns "a" and "c".
         cluster.put_many([(key, "old") for key in "abcd"])
         archive, refused = f"{cluster.path}/backup", f"{cluster.path}/refused"
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
-        cluster.run("kv", "batch", stdin=b"put a new\ndelete d\n")
+        cluster.run("kv", "batch", stdin=b"put a new\ndelete c\n")
         [lost] = cluster.group(100)
         lost.kill()
         shutil.rmtree(lost.directory)
@@ -312,4 +312,4 @@ def reloading_a_lost_group_leaves_other_groups_alone(engine):
         cluster.run(*into, "--only-shard", "0")
         require(cluster.contents() == {"a": "new", "b": "old"}, "--only-shard restored other keys")
         cluster.run(*into, "--only-group", "100")
-        require(cluster.contents() == {"a": "new", "b": "old", "c": "old"}, "--only-group restored other keys")
+        require(cluster.contents() == {"a": "new", "b": "old", "d": "old"}, "--only-group restored other keys")
