@@ -48,9 +48,19 @@ public final class ForcedRecovery {
                 number += 1
                 return FamilyID(number)
             }
-            missing =
-                identity.role == "controller"
-                ? try group.rehearse(ControllerMachine(), in: &batch) : try group.rehearse(GroupMachine(), in: &batch)
+            do throws(EngineError) {
+                missing =
+                    identity.role == "controller"
+                    ? try group.rehearse(ControllerMachine(), in: &batch)
+                    : try group.rehearse(GroupMachine(), in: &batch)
+            } catch {
+                guard case .corruption(let place) = error, let quarantine else { throw error }
+                throw quarantine.refusal(
+                    for: path,
+                    remedy:
+                        "its log cannot be applied (\(place)); recover another node, restore a backup, or export the "
+                        + "intact shards with `flotilla snapshot dump --shard`")
+            }
         } else {
             missing = []
         }
