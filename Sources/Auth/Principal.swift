@@ -8,6 +8,8 @@ package enum Principal: Sendable, Hashable, CustomStringConvertible {
     case user(String)
     /// Logged in with the password that has this salt. Changing the password ends the login.
     case login(String, salt: [UInt8])
+    /// Logged in with the node's `--resp-password-file`. Giving the user a password ends the login.
+    case sharedLogin(String)
 
     package init(_ identity: ConnectionIdentity) {
         switch identity {
@@ -21,7 +23,7 @@ package enum Principal: Sendable, Hashable, CustomStringConvertible {
     package var userName: String? {
         switch self {
         case .anonymous, .node: nil
-        case .user(let name), .login(let name, _): name
+        case .user(let name), .login(let name, _), .sharedLogin(let name): name
         }
     }
 

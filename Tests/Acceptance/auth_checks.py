@@ -334,3 +334,28 @@ def auth_browser_logs_in_once(engine):
                 browser.evaluate("document.getElementById('prefix').form.requestSubmit()")
                 page.has(browser, "#panel", "visible", 30)
                 require(browser.login_prompts == 1, f"{browser.login_prompts} login prompts")
+
+
+@check(["lmdb"])
+def auth_passwords_are_restricted_and_revoked_before_auth_enable(engine):
+    cluster = AuthCluster(engine, replicas=2, resp=["--resp-proxy"])
+    Path(cluster.path, "shared").write_text("shared-secret\n")
+    cluster.resp_options += ["--resp-password-file", f"{cluster.path}/shared"]
+    with cluster.up():
+        cluster.add_user("kim", "--read", "", "--write", "{a}own", password=PASSWORD)
+        # One of the nodes forwards.
+        for node in cluster.group(100):
+            kim = Redis(cluster, "anonymous", node)
+            require_replies(kim.pipeline(("AUTH", "kim", PASSWORD), ("SET", "a", 1)), b"OK", "NOPERM")
+            kim("EVAL", "redis.call('SET', 'a', 1)", 1, "{a}own")
+            require_replies(kim.pipeline(("GET", "a"), ("SET", "{a}own", 1)), None, b"OK")
+        cluster.refuses("needs the admin permission", "user", "grant", "kim", "admin", env=KIM)
+
+        cluster.add_user("default", "--read-write", "")
+        client = Redis(cluster, "anonymous")
+        require_replies(client.pipeline(("AUTH", "shared-secret"), ("SET", "a", 1)), b"OK", b"OK")
+        cluster.run("user", "passwd", "default", "--new-password-file", "/dev/stdin", stdin=b"new-secret\n")
+        attempts = [("GET", "a"), ("AUTH", "shared-secret"), ("AUTH", "new-secret"), ("GET", "a")]
+        require_replies(client.pipeline(*attempts), "NOAUTH", "WRONGPASS", b"OK", b"1")
+        cluster.enable()
+        require_replies(Redis(cluster, "anonymous").pipeline(*attempts), "NOAUTH", "WRONGPASS", b"OK", b"1")

@@ -31,6 +31,24 @@ import Testing
         #expect(level(.user("x"), authorizer(AuthPolicy(), anonymous: false)) == .admin)
     }
 
+    @Test(arguments: [false, true]) func aPasswordNeverGivesMoreThanItsRoles(anonymous: Bool) throws {
+        let disabled = try authorizer(.sample.applying(.setEnabled(false)), anonymous: anonymous)
+        let login = Principal.login("Kim", salt: [1])
+        let forwarded = Principal.user(disabled.forwardedName(of: login))
+        #expect(level(login, disabled) == .authenticated && level(forwarded, disabled) == .authenticated)
+        #expect(try level(forwarded, authorizer(.sample)) == .authenticated)
+        #expect(level(forwarded, authorizer(AuthPolicy())) == .anyone)
+        #expect(level(.login("Kim", salt: [2]), disabled) == .anyone)
+        #expect(level(.user(disabled.forwardedName(of: .user("Kim"))), disabled) == .admin)
+        #expect(try authorizer(.sample).forwardedName(of: login) == "Kim")
+    }
+
+    @Test(arguments: [false, true]) func aStoredPasswordEndsSharedLogins(isEnabled: Bool) throws {
+        let current = try authorizer(isEnabled ? .sample : .sample.applying(.setEnabled(false)))
+        #expect(level(.sharedLogin("root"), current) == .admin && level(.sharedLogin("Kim"), current) == .anyone)
+        #expect(level(.sharedLogin("default"), current) == (isEnabled ? .anyone : .admin))
+    }
+
     @Test func anUnconfirmedPolicyServesNoKeysAndNoStrangers() throws {
         for policy in try [AuthPolicy(), .sample, .sample.applying(.setEnabled(false))] {
             let starting = authorizer(policy, confirmed: false)

@@ -79,7 +79,7 @@ package struct RedisLogin: Sendable {
         var difference: Int = sharedPassword.count ^ given.count
         for index in given.indices { difference |= Int(given[index] ^ sharedPassword[index % sharedPassword.count]) }
         guard difference == 0 else { return Self.wrongPassword }
-        logIn(as: .user(Self.defaultUser))
+        logIn(as: .sharedLogin(Self.defaultUser))
         return nil
     }
 

@@ -39,7 +39,7 @@ extension RequestPipeline {
         var forwarded = ForwardedRequest(
             body, to: request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0), isRead: request.isRead)
         let (caller, principal) = (request.caller, request.caller.principal)
-        forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : principal.description
+        forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : host.authorizer.forwardedName(of: principal)
         forwarded.timeout = caller.remainingTime
         forwarded.needsOutcome = caller === requeuer.caller || request.session == nil && request.batch?.hasPop == true
         forwarded.isAbandoned = { caller.isGone }

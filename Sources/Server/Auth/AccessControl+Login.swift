@@ -8,14 +8,15 @@ extension AccessControl {
 
     /// - Parameters:
     ///   - credentials: `nil` if they were malformed.
-    ///   - sharedPassword: the node's `--resp-password-file`, which replaces the user's own password.
+    ///   - sharedPassword: the node's `--resp-password-file`, which applies unless the user has a password.
     func logIn(
         _ credentials: Credentials?, sharedPassword: PasswordHash? = nil, over identity: ConnectionIdentity,
         from address: String,
         completion: @escaping LoginCompletion
     ) {
         let authorizer: Authorizer = authorizer
-        let stored: PasswordHash? = sharedPassword ?? credentials.flatMap { authorizer.policy.users[$0.user]?.password }
+        let own = credentials.flatMap { authorizer.policy.users[$0.user]?.password }
+        let stored = own ?? sharedPassword
         @Sendable func fail(_ error: KvError) {
             guard authorizer.isConfirmed else { return completion(.failure(Authorizer.unconfirmed)) }
             if error.denial != nil {
@@ -34,7 +35,7 @@ extension AccessControl {
         passwords.verify(credentials, against: stored, from: address) { error in
             guard error == nil, let stored else { return fail(error ?? Credentials.rejection) }
             let principal: Principal =
-                sharedPassword == nil ? .login(credentials.user, salt: stored.salt) : .user(credentials.user)
+                own == nil ? .sharedLogin(credentials.user) : .login(credentials.user, salt: stored.salt)
             do throws(KvError) { _ = try authorizer.rights(of: principal) } catch { return fail(error) }
             completion(.success(principal))
         }
