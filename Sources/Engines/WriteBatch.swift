@@ -115,6 +115,16 @@ public struct WriteBatch: Sendable {
         bytes.removeAll(keepingCapacity: keepingCapacity)
     }
 
+    /// Keeps only the first `count` operations.
+    package mutating func truncate(to count: Int) {
+        guard count < operations.count else { return }
+        bytes.removeLast(bytes.count - operations[count].offset)
+        operations.removeLast(operations.count - count)
+    }
+
+    /// The positions of the puts and single-key deletes.
+    package var pointOperations: [Int] { operations.indices.filter { operations[$0].isPointwise } }
+
     /// Empties it for the next writes, with its room, unless that is unusually large.
     package mutating func recycle() {
         operations.recycle()

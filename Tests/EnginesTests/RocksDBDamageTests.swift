@@ -62,6 +62,39 @@
             }
         }
 
+        @Test(arguments: [false, true]) func compactionDamageStopsWritesOnlyInEssentialFamilies(isEssential: Bool)
+            throws
+        {
+            try withTemporaryDirectory { directory in
+                var engine = try RocksDBEngine(path: directory)
+                try engine.createFamily(family)
+                try put(1, into: engine)
+                try engine.compact()
+                try engine.close()
+                let table = try #require(files(".sst", in: directory).first)
+                var bytes = try Data(contentsOf: table)
+                bytes[100] ^= 1
+                try bytes.write(to: table)
+                engine = try RocksDBEngine(path: directory)
+                engine.tolerateDamage(outside: isEssential ? [family] : [])
+                #expect(throws: EngineError.self) { try engine.rewrite(CompactionProgress()) }
+                #expect(Array(engine.damagedFamilies.keys) == [family])
+                if isEssential {
+                    #expect(throws: EngineError.self) { try put(1, into: engine) }
+                    return
+                }
+                // Each round flushes a table. RocksDB stops writes at 36 tables in level 0.
+                for _ in 0..<40 {
+                    try put(1, into: engine)
+                    try? engine.rewrite(CompactionProgress())
+                }
+                try engine.dropFamily(family)
+                try engine.rewrite(CompactionProgress())
+                #expect(engine.damagedFamilies.isEmpty)
+                try engine.close()
+            }
+        }
+
         @Test func rangeDeletionsApplyFromMemtableWALAndTables() throws {
             try withTemporaryDirectory { directory in
                 var engine: RocksDBEngine = try RocksDBEngine(path: directory)

@@ -138,6 +138,9 @@
         private func compact(
             _ database: RocksDatabase, _ family: RocksFamily, _ range: RocksDBTombstones.KeyRange? = nil
         ) throws(EngineError) {
+            if let damage = database.compactionDamage(of: family) { throw damage }
+            // RocksDB also counts the compactions that failed on damage in other families.
+            let earlierErrors = database.compactionDamage(at: 0) == nil ? 0 : Self.backgroundErrors(database)
             try requireCompactionSpace(floorBytes + Self.bytes(database, family), in: path)
             if range == nil { family.tombstones.withLock { $0.resetDeletes() } }
             let options: OpaquePointer = rocksMade(rocksdb_compactoptions_create())
@@ -152,9 +155,16 @@
                 }
             }
             // The C API discards the compaction's status.
+            if let damage = database.compactionDamage(of: family) { throw damage }
+            guard Self.backgroundErrors(database) == earlierErrors else {
+                throw .io(place: "a flush or compaction failed; see \(path)/LOG", errno: 0)
+            }
+        }
+
+        private static func backgroundErrors(_ database: RocksDatabase) -> UInt64 {
             var errors: UInt64 = 0
             _ = rocksdb_property_int(database.raw, "rocksdb.background-errors", &errors)
-            guard errors == 0 else { throw .io(place: "a flush or compaction failed; see \(path)/LOG", errno: 0) }
+            return errors
         }
     }
 #endif

@@ -4,7 +4,7 @@
     package import Synchronization
 
     /// RocksDB under the engine protocol: one database, one real column family for each family.
-    public final class RocksDBEngine: StorageEngine, CompactableEngine {
+    public final class RocksDBEngine: StorageEngine, CompactableEngine, DamageTrackingEngine {
         private struct State {
             var database: RocksDatabase?
             var families: FamilyMap<RocksFamily> = FamilyMap()
@@ -36,6 +36,7 @@
         package let space: Mutex<RocksSpace>
         private let compactor: RocksDBCompactor
         private let memtableLimit: Mutex<RocksDBMemtableLimit>
+        private let compactionDamage: Mutex<RocksDBCompactionDamage> = Mutex(RocksDBCompactionDamage())
 
         public var kind: EngineKind { .rocksdb }
         public var capabilities: EngineCapabilities {
@@ -115,6 +116,18 @@
             default: state.withLock { $0.poison = error.description }
             }
             return error
+        }
+
+        // MARK: - Damage
+
+        package var damagedFamilies: [FamilyID: EngineError] {
+            guard let (database, families) = try? opened() else { return [:] }
+            compactionDamage.withLock { $0.update(database, families) }
+            return families.families.reduce(into: [:]) { $0[$1] = families[$1]?.damage }
+        }
+
+        package func tolerateDamage(outside essential: Set<FamilyID>) {
+            compactionDamage.withLock { $0.essential = essential }
         }
 
         // MARK: - Families
@@ -210,6 +223,11 @@
             try writer.withTurn { () throws(EngineError) in
                 let (database, families) = try opened()
                 try batch.validate { families[$0] != nil }
+                let failure = compactionDamage.withLock { damage in
+                    damage.update(database, families)
+                    return damage.failure
+                }
+                if let failure { throw poison(failure) }
                 if batch.isEmpty {
                     if durability != .buffered { try syncLog(database) }
                     return

@@ -63,6 +63,7 @@
         let number: UInt32
         private let database: RocksDatabase
         private let rangeDeletions: Atomic<Bool>
+        private let firstDamage: Mutex<EngineError?> = Mutex(nil)
         let tombstones: Mutex<RocksDBTombstones>
 
         init(raw: OpaquePointer, database: RocksDatabase) {
@@ -85,6 +86,14 @@
 
         /// Must be called before the deletion becomes visible to snapshots.
         func noteRangeDeletion() { rangeDeletions.store(true, ordering: .releasing) }
+
+        var damage: EngineError? { firstDamage.withLock { $0 } }
+
+        /// Returns the error, and remembers it if it shows damage.
+        func noting(_ error: EngineError) -> EngineError {
+            if case .corruption = error { firstDamage.withLock { $0 = $0 ?? error } }
+            return error
+        }
 
         deinit { rocksdb_column_family_handle_destroy(raw) }
     }
@@ -192,6 +201,7 @@
                 flotilla_observe_wal_replay(options)
             }
             flotilla_track_wal_files(options)
+            flotilla_record_compaction_damage(options)
             // The output of a flush or compaction that a drop cuts off is only found by looking for it.
             rocksdb_options_set_delete_obsolete_files_period_micros(options, leftoverScanMicroseconds)
             // Nobody reads them, and they wake the disk every ten minutes.

@@ -3,7 +3,7 @@
     internal import FlotillaCRocksDB
     internal import Synchronization
 
-    final class RocksSnapshot: ReadSnapshot, @unchecked Sendable {
+    final class RocksSnapshot: ReadSnapshot, DamageTrackingView, @unchecked Sendable {
         private let database: RocksDatabase
         private let families: FamilyMap<RocksFamily>
         private let snapshot: OpaquePointer
@@ -34,13 +34,18 @@
             return handle
         }
 
+        func knownDamage(in family: FamilyID) -> EngineError? { families[family]?.damage }
+
         func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
             let handle = try handle(family)
-            let pinned = try rocksCall("reading \(family)") { error in
-                key.withUnsafeBytes {
-                    rocksdb_get_pinned_cf(database.raw, options, handle.raw, $0.chars, $0.count, error)
+            let pinned: OpaquePointer?
+            do throws(EngineError) {
+                pinned = try rocksCall("reading \(family)") { error in
+                    key.withUnsafeBytes {
+                        rocksdb_get_pinned_cf(database.raw, options, handle.raw, $0.chars, $0.count, error)
+                    }
                 }
-            }
+            } catch { throw handle.noting(error) }
             guard let pinned else { return nil }
             defer { rocksdb_pinnableslice_destroy(pinned) }
             var count = 0
@@ -86,7 +91,7 @@
                 found.append(Array(UnsafeRawBufferPointer(start: start, count: count)))
                 rocksdb_pinnableslice_destroy(value)
             }
-            if let failure { throw failure }
+            if let failure { throw handle.noting(failure) }
             return found
         }
 
