@@ -69,6 +69,12 @@ public struct ApplyContext {
         return try StagedFamily(row: row, name: name)
     }
 
+    /// Writes a staged row durably.
+    package mutating func stage(_ name: String, _ staged: StagedFamily) {
+        storage.put(layout.meta, GroupLayout.stagedKey(name), staged.row)
+        requireSync()
+    }
+
     /// Maps what is staged as `name` to the logical name `other`; what that meant is unmapped.
     public mutating func mapStaged(_ name: String, as other: String) throws(EngineError) {
         guard let staged = try staged(name) else { return }

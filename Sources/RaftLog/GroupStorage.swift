@@ -63,6 +63,9 @@ public struct GroupStorage<Machine: StateMachine>: Sendable {
             switch call {
             case .load: try state.load(in: &context)
             case .flush: try state.flush(in: &context)
+            case .damage(let family, let index):
+                replies.removeAll { $0.position.index >= index }
+                try state.didFindDamage(inFamily: family, at: index, in: &context)
             case .apply(let number):
                 let command = request.commands[number]
                 let reply = try state.apply(command.entry, in: &context)

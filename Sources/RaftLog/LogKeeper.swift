@@ -10,6 +10,15 @@ struct LogKeeper: Sendable {
         case load, flush
         /// Of the request's command at this place.
         case apply(Int)
+        case damage(family: String, LogIndex)
+    }
+
+    /// The state before the entries whose effects can still be removed from the batch.
+    private struct Savepoint {
+        let batch: StorageBatch.Savepoint
+        let applied: AppliedState
+        let membership: Membership
+        let completion: WriteCompletion
     }
 
     @usableFromInline typealias Machine = (Call, inout ApplyContext) throws(EngineError) -> Void
@@ -85,6 +94,46 @@ struct LogKeeper: Sendable {
         // The context owns the batch while it applies; a second reference would copy its tables.
         batch = StorageBatch(reading: batch.view)
         waitsFor = nil
+        var savepoint = savepoint(&context, outcome)
+        do { try apply(commands, in: &context, machine, outcome: &outcome, savepoint: &savepoint) } catch {
+            try pause(after: error, at: savepoint, in: &context, machine)
+            outcome.completion = savepoint.completion
+            (outcome.completion.waitsFor, outcome.completion.damage) = (waitsFor, error)
+            outcome.abandoned = commands.filter { $0.entry.index > applied.position.index }.compactMap(\.token)
+        }
+        outcome.completion.applied = applied.position
+        outcome.completion.results = context.results
+        batch = context.storage
+    }
+
+    private func savepoint(_ context: inout ApplyContext, _ outcome: Outcome) -> Savepoint {
+        Savepoint(
+            batch: context.storage.savepoint(), applied: applied, membership: membership, completion: outcome.completion
+        )
+    }
+
+    /// Rolls back and pauses apply, if the error shows damage that the machine can wait out. Otherwise it throws the error.
+    private mutating func pause(
+        after error: EngineError, at savepoint: Savepoint, in context: inout ApplyContext, _ machine: Machine
+    ) throws(EngineError) {
+        guard case .corruption = error, let family = context.storage.lastRead?.family,
+            let name = context.families.first(where: { $0.value == family })?.key
+        else { throw error }
+        context.storage.rollBack(to: savepoint.batch)
+        (applied, membership) = (savepoint.applied, savepoint.membership)
+        let results = context.results.filter { $0.index <= applied.position.index }
+        context = self.context(context.storage)
+        context.results = results
+        try machine(.load, &context)
+        try machine(.damage(family: name, applied.position.index + 1), &context)
+        guard context.waits else { throw error }
+        waitsFor = context.waitsFor
+    }
+
+    private mutating func apply(
+        _ commands: [WriteRequest.Command], in context: inout ApplyContext, _ machine: Machine, outcome: inout Outcome,
+        savepoint: inout Savepoint
+    ) throws(EngineError) {
         for (number, command) in commands.enumerated() {
             let entry = command.entry
             let before = applied
@@ -124,18 +173,18 @@ struct LogKeeper: Sendable {
             if context.storage.isFull || context.wantsCheckpoint {
                 try settle(&context, machine)
                 try context.storage.beginAnew()
+                savepoint = self.savepoint(&context, outcome)
                 if exchange(&context.wantsCheckpoint, with: false) { context.storage.didReachCheckpoint?(entry.index) }
             }
         }
         try settle(&context, machine)
-        outcome.completion.applied = applied.position
-        outcome.completion.results = context.results
-        batch = context.storage
     }
 
     /// Position and effects of the entries so far are in the batch.
     private mutating func settle(_ context: inout ApplyContext, _ machine: Machine) throws(EngineError) {
         try machine(.flush, &context)
+        // A failed write must not pass for damage in the family that was read last.
+        context.storage.lastRead?.family = nil
         families = context.families
         context.storage.put(layout.meta, GroupLayout.appliedKey, applied.encoded)
     }

@@ -20,8 +20,20 @@ public protocol StateMachine: Sendable {
 
     /// The end of a batch: writes back what was cached.
     mutating func flush(in context: inout ApplyContext) throws(EngineError)
+
+    /// Called when `apply` or `flush` has found damage in the named family. The entries from `index` on have been rolled
+    /// back, and the machine has been loaded again.
+    ///
+    /// To keep the replica's log and vote, call `context.wait(forStaged:)` and install a snapshot. The default does
+    /// nothing, so the replica stops with the error.
+    mutating func didFindDamage(inFamily name: String, at index: LogIndex, in context: inout ApplyContext)
+        throws(EngineError)
 }
 
 extension StateMachine {
+    public mutating func didFindDamage(inFamily name: String, at index: LogIndex, in context: inout ApplyContext)
+        throws(EngineError)
+    {}
+
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {}
 }

@@ -32,6 +32,18 @@ public struct StorageBatch {
     /// Called when the engine holds exactly the state after a checkpoint entry. Needs `writeOut`.
     package var didReachCheckpoint: ((LogIndex) -> Void)?
 
+    /// Exists from the first savepoint on. It is a class because reads do not mutate the batch.
+    private(set) var lastRead: LastRead?
+
+    final class LastRead { var family: FamilyID? }
+
+    /// Valid until the batch is written.
+    struct Savepoint {
+        fileprivate let operations: Int
+        fileprivate let unmapped: Int
+        fileprivate let fresh: Set<FamilyID>
+    }
+
     public init(view: any ReadView, newFamily: @escaping () throws(EngineError) -> FamilyID) {
         self.view = view
         self.newFamily = newFamily
@@ -71,6 +83,21 @@ public struct StorageBatch {
         fresh = []
     }
 
+    mutating func savepoint() -> Savepoint {
+        if lastRead == nil { lastRead = LastRead() }
+        return Savepoint(operations: batch.count, unmapped: unmapped.count, fresh: fresh)
+    }
+
+    /// Discards the writes since the savepoint. Families that were created since then are dropped.
+    mutating func rollBack(to savepoint: Savepoint) {
+        batch.truncate(to: savepoint.operations)
+        unmapped = unmapped.prefix(savepoint.unmapped) + fresh.subtracting(savepoint.fresh).sorted()
+        let rows = WrittenRows()
+        for operation in batch.pointOperations { rows.add(operation: operation) }
+        for family in unmapped { rows.forget(family, of: batch) }
+        overlay = rows
+    }
+
     private mutating func ownOverlay() -> WrittenRows {
         if isKnownUniquelyReferenced(&overlay), let overlay { return overlay }
         let own = overlay?.copy() ?? WrittenRows()
@@ -82,6 +109,7 @@ public struct StorageBatch {
     private mutating func noteWritten() { ownOverlay().add(operation: batch.count - 1) }
 
     package func get(_ family: FamilyID, _ key: [UInt8]) throws(EngineError) -> [UInt8]? {
+        lastRead?.family = family
         if let overlay, let written = overlay.find(family, key, in: batch) { return written }
         if fresh.contains(family) { return nil }
         return try view.get(family, key: key)
@@ -156,6 +184,7 @@ public struct StorageBatch {
     package func rows(
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
     ) throws(EngineError) -> RowIterator<EngineError> {
+        lastRead?.family = family
         let cursor: (any Cursor)? =
             fresh.contains(family)
             ? nil : try view.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: contents)

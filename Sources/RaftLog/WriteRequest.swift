@@ -1,3 +1,5 @@
+package import Engines
+
 /// One piece of work for a replica's disk, in the order in which the driver issued it.
 public struct WriteRequest: Sendable {
     public struct Command: Sendable {
@@ -40,6 +42,8 @@ public struct WriteCompletion: Sendable {
     /// The entry after `applied` can't be applied: this isn't staged here.
     public var waitsFor: String?
     package var results: [ResultDigest] = []
+    /// Set by the write in which apply stopped at unreadable rows.
+    package var damage: EngineError?
 
     package init(serial: UInt64, applied: LogPosition? = nil, membership: Membership? = nil, waitsFor: String? = nil) {
         self.serial = serial

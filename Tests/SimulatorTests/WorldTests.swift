@@ -56,7 +56,10 @@ import Testing
     @Test func whatIsRareHappensToo() {
         var total = Self.checkedRun(46)
         var counts: [Int] {
-            [total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited]
+            [
+                total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited,
+                total.snapshotRepairs,
+            ]
         }
         for seed in UInt64(47)...200 where seed <= 150 || counts.contains(0) { total.add(Self.checkedRun(seed)) }
         #expect(!counts.contains(0))

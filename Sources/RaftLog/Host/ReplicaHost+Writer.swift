@@ -62,6 +62,7 @@ extension ReplicaHost {
         let time = HostClock.monotonic() - start
         defer { writer.outcomes.recycle() }
         let outcomes = writer.outcomes
+        for outcome in outcomes { if let damage = outcome.completion.damage { observe(.damaged(damage)) } }
         var late = outcomes.reduce(0) { $0 + $1.abandoned.count }
         for request in requests { late += request.commands.count { $0.token.map(WaiterTable.isEarly) == false } }
         let isLong = late > Self.quickAnswersMax

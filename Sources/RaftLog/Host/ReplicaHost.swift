@@ -35,7 +35,7 @@ public enum ReplicaEvent: Sendable {
     case synced(nanoseconds: UInt64)
     /// The disk is full; the replica keeps trying.
     case noSpace(String)
-    /// Rows of the log can't be read; followers that need them get a snapshot instead.
+    /// Stored rows can't be read. If they are log entries, followers that need them get a snapshot instead.
     case damaged(EngineError)
     /// The machine's wall clock is so many milliseconds ahead of the one that the replica goes by; 0: no longer.
     case clockJumped(ahead: Int64)

@@ -20,11 +20,25 @@ struct ConsistencyMonitor: Sendable {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await checkPeriodically() }
             tasks.addTask { await checkDoubts() }
+            tasks.addTask { await watchEngine() }
             tasks.addTask { await ShardRepairer(comparer: comparer).run() }
             repeat {
                 node.host?.expireCheckpoints()
                 await node.holdLogsIfUnverified()
             } while await sleep(Self.pollInterval)
+        }
+    }
+
+    /// Requests a check when the engine's background work finds damage.
+    private func watchEngine() async {
+        guard let engine = node.engine as? any DamageTrackingEngine else { return }
+        var known: [FamilyID: EngineError] = [:]
+        while await sleep(Self.pollInterval), let damaged = try? await offload({ engine.damagedFamilies }) {
+            for (family, error) in damaged where known[family] == nil {
+                node.host?.noteDamage(error)
+                node.integrity.suspect()
+            }
+            known = damaged
         }
     }
 
@@ -36,7 +50,7 @@ struct ConsistencyMonitor: Sendable {
             // A new leader starts soon, since it serves the reads now.
             delay = min(interval, .seconds(15))
             guard node.host?.status.role == .leader else { continue }
-            if await check(bytesPerSecond: node.options.checkRateMebibytes << 20) { delay = interval }
+            if await check(bytesPerSecond: node.options.checkRateMebibytes << 20) != nil { delay = interval }
         }
     }
 
@@ -45,20 +59,23 @@ struct ConsistencyMonitor: Sendable {
         var delay: Duration = Self.pollInterval
         while await sleep(delay) {
             delay = Self.pollInterval
+            guard node.host?.status.waitsFor != SnapshotRepair.waitName else { continue }
             let isSuspect: Bool = node.integrity.takeSuspicion()
             guard isSuspect || node.integrity.hasDispute || node.integrity.marks.unverifiedAt != nil else { continue }
             let start: ContinuousClock.Instant = .now
-            if await !check(bytesPerSecond: nil), isSuspect { node.integrity.suspect() }
+            // A replica that is catching up misses its own check.
+            if await check(bytesPerSecond: nil)?.silent.contains(node.id) ?? true, isSuspect {
+                node.integrity.suspect()
+            }
             delay = max(Self.retryDelay, (.now - start) * 4)
         }
     }
 
-    private func check(bytesPerSecond: Int?) async -> Bool {
-        do { _ = try await comparer.check(bytesPerSecond: bytesPerSecond) } catch {
+    private func check(bytesPerSecond: Int?) async -> ConsistencyPass? {
+        do { return try await comparer.check(bytesPerSecond: bytesPerSecond) } catch {
             node.log.debug("consistency check: \(reason(of: error))")
-            return false
+            return nil
         }
-        return true
     }
 
     private func sleep(_ duration: Duration) async -> Bool { (try? await Task.sleep(for: duration)) != nil }

@@ -50,7 +50,10 @@ final class ReplicaWitness: Sendable {
     /// Only one replica pauses at a time.
     private func admitRepair(of member: ReplicaID) async throws {
         let paused: [Bool] = await node.fellows.filter { $0.id != member }.concurrentMap { [node] in
-            await node.identify(node.address(of: $0))?.blockedAt ?? 0 > 0
+            let address = node.address(of: $0)
+            guard await node.identify(address)?.blockedAt ?? 0 > 0 else { return false }
+            // A replica that damage has paused may need this repair before any member can send it a snapshot.
+            return await node.statusCalls.status(of: address, isBrief: true)?.obstacle?.reason != .storage
         }
         let now: Milliseconds = HostClock.monotonic()
         try state.withLock { state in

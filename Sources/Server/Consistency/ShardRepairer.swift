@@ -5,11 +5,12 @@ internal import Logging
 internal import RaftHost
 internal import RaftLog
 
-/// Replaces this replica's quarantined scopes, one after the other. `RepairOrder` describes the steps.
+/// Replaces this replica's quarantined scopes, as `RepairOrder` and `SnapshotRepair` describe.
 struct ShardRepairer: Sendable {
     private static let pollInterval: Duration = .seconds(1)
     private static let retryDelayMax: Duration = .seconds(10)
     private static let applyTimeout: Duration = .seconds(60)
+    private static let installTimeout: Duration = .seconds(10)
 
     let comparer: ReplicaComparer
 
@@ -21,6 +22,9 @@ struct ShardRepairer: Sendable {
         var retryAt: ContinuousClock.Instant = .now
         while !Task.isCancelled, let host = node.host {
             if !node.integrity.marks.repairRows.isEmpty { await cancelRepair() }
+            let needsSnapshot = host.status.waitsFor == SnapshotRepair.waitName
+            // Apply has written a mark.
+            if needsSnapshot { try? await offload { [node] in try node.integrity.reload() } }
             let pending: [(key: CheckScope, value: ReplicaMarks.Quarantine)] =
                 node.integrity.marks.quarantined.sorted { $0.key < $1.key }
             if !pending.isEmpty, host.status.role == .leader {
@@ -29,7 +33,7 @@ struct ShardRepairer: Sendable {
                 // A scope that cannot be repaired must not block the others.
                 let (scope, mark): (CheckScope, ReplicaMarks.Quarantine) = pending[failures % pending.count]
                 do {
-                    try await repair(scope, mark, on: host)
+                    try await needsSnapshot ? repairBySnapshot(on: host) : repair(scope, mark, on: host)
                     node.integrity.recordRepair(failure: nil)
                     failures = 0
                     continue
@@ -70,13 +74,51 @@ struct ShardRepairer: Sendable {
             scope: scope, index: index, receiver: node.id, isTrusted: mark.trusted != nil)
         order.replacement = try await fetch(request, from: donors.shuffled(), on: host)
         try await offload { [order] in try host.stage(RepairOrder.name, order.row) }
-        _ = await host.waitUntilApplied(index, timeout: Self.applyTimeout)
+        _ = await node.waitForReplica(upTo: Self.applyTimeout) {
+            $0.applied >= index || $0.waitsFor == SnapshotRepair.waitName
+        }
         comparer.witness.noteRepair(of: scope, at: index)
         try await offload { [node] in try node.integrity.reload() }
         guard node.integrity.marks.quarantined[scope] == nil else {
             throw KvError(.unavailable, "this node did not apply the repair's log entry")
         }
         node.log.warning("repaired \(scope) at log index \(index); the old rows are in \(file); check this node's disk")
+    }
+
+    private func repairBySnapshot(on host: ReplicaHost<GroupMachine>) async throws {
+        let repair = SnapshotRepair(node.integrity.marks, snapshotsInstalled: host.status.snapshotsInstalled)
+        let files = try await offloadLong { [node] in
+            try repair.quarantined.map { try SetAsideFile.write($0.key, foundAt: $0.value.index, of: node) }
+        }
+        try await fetchSnapshot(on: host)
+        let isInstalled = await node.waitForReplica(upTo: Self.installTimeout) {
+            repair.isComplete(snapshotsInstalled: $0.snapshotsInstalled)
+        }
+        guard isInstalled else { throw KvError(.unavailable, "this node did not install the snapshot") }
+        for ((scope, _), file) in zip(repair.quarantined, files) {
+            comparer.witness.noteRepair(of: scope, at: host.status.applied)
+            try await comparer.witness.removeMarks([ReplicaMarks.quarantineName(scope)])
+            node.log.warning("repaired \(scope) with a snapshot; the old rows are in \(file); check this node's disk")
+        }
+    }
+
+    private func fetchSnapshot(on host: ReplicaHost<GroupMachine>) async throws {
+        let status = host.status
+        let donors = SnapshotRepair.donors(for: node.id, in: status.membership, leader: status.leader)
+        var addresses = donors.map(node.address(of:))
+        // The leader may have joined after the last entry that this replica applied.
+        if case let leader = node.leaderAddress, !leader.isEmpty, !addresses.contains(leader) {
+            addresses.insert(leader, at: 0)
+        }
+        var failures: [String] = []
+        for address in addresses {
+            do {
+                let refusal = try await node.fetchSnapshot(from: address, cluster: node.clusterID, term: status.term)
+                guard let refusal else { return }
+                failures.append(refusal)
+            } catch { failures.append("\(address): \(reason(of: error))") }
+        }
+        throw KvError(.unavailable, "no member sent a snapshot (\(failures.joined(separator: "; ")))")
     }
 
     /// Stages the families of the replacement, and returns its header.

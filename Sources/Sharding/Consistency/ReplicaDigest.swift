@@ -103,6 +103,7 @@ package struct ReplicaDigest: Sendable, Equatable {
     private mutating func scan(
         _ range: DigestRange, of family: FamilyID, as scope: CheckScope, in view: any ReadView
     ) throws(EngineError) {
+        if let damage = (view as? any DamageTrackingView)?.knownDamage(in: family) { throw damage }
         var digest: ScopeDigest = self[scope]
         var bytes: Int = 0
         try view.scan(family, lower: range.lower) { key, value in

@@ -19,6 +19,12 @@ struct ObservedMachine<Inner: StateMachine>: StateMachine where Inner.Reply: Equ
         return reply
     }
 
+    mutating func didFindDamage(inFamily name: String, at index: LogIndex, in context: inout ApplyContext)
+        throws(EngineError)
+    {
+        try inner.didFindDamage(inFamily: name, at: index, in: &context)
+    }
+
     mutating func flush(in context: inout ApplyContext) throws(EngineError) {
 
         try inner.flush(in: &context)

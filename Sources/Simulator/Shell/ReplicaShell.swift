@@ -160,6 +160,7 @@ package class ReplicaShell {
         defer { view.close() }
         let table = familyTable
         var batch = StorageBatch(view: view) { () throws(EngineError) in try table.take() }
+        batch.didReachCheckpoint = { _ in }
         var written = Written()
         for request in writing { try execute(request, in: &batch, &written) }
         (writing, isLost) = ([], true)

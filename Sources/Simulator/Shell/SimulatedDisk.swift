@@ -46,6 +46,9 @@ final class SimulatedDisk {
     /// - Returns: Where; `nil`: there is no row.
     func damage(_ draw: (Int) -> Int) throws(EngineError) -> String? { try memory?.damageRow(draw) }
 
+    /// Makes one row fail its checksum. It does nothing on a real engine.
+    func damage(_ family: FamilyID, key: [UInt8]) { memory?.damage(family, key: key) }
+
     var isDamaged: Bool { memory.map { $0.damagedCount > 0 } ?? false }
 
     /// Another disk is put in its place, which is empty.

@@ -57,6 +57,9 @@ extension World {
     /// The process can't go on with what its disk holds, and ends.
     mutating func stop(_ node: Int, _ error: EngineError) throws {
         try noticeDamage(node, error)
+        if groups[nodes[node].group].ailing?.repairsItself == true {
+            try violate("\(nodes[node].name) stops on damage that a repair would remove: \(error)")
+        }
         breakStreams(to: node)
         nodes[node].forget()
     }
@@ -94,6 +97,12 @@ extension World {
     mutating func replaceDisk(of group: GroupID) throws {
         guard let ailing = groups[group].ailing else { return }
         let node = ailing.node
+        if ailing.repairsItself {
+            guard nodes[node].isUp, !nodes[node].disk.isDamaged, try marks(node).quarantined.isEmpty else { return }
+            // A power failure would bring overwritten rows back.
+            try nodes[node].engine.sync()
+            return groups[group].ailing = nil
+        }
         guard ailing.isLost else {
             guard ailing.isNoticed || isHealed || chance(20) else { return }
             if nodes[node].disk.isDamaged || !nodes[node].isUp { return try loseDisk(node) }

@@ -85,7 +85,7 @@ extension World {
 
     // MARK: - Questions
 
-    private typealias Hear = (inout World, MoveAnswer) throws -> Void
+    typealias Hear = (inout World, MoveAnswer) throws -> Void
 
     private static func failed(_ failure: PeerFailure) -> MoveAnswer {
         .failed(MoveAnswer.Failure(failure.reason, code: failure.refusal?.code))
@@ -225,7 +225,7 @@ extension World {
     // MARK: - Snapshots and sessions
 
     /// One at a time; one of a later term takes the place of what an earlier leader has sent.
-    private mutating func fetchSnapshot(
+    mutating func fetchSnapshot(
         from address: String, _ term: Term, on node: Int, _ hear: @escaping Hear
     ) throws {
         guard let from = nodesByAddress[address] else {

@@ -13,6 +13,7 @@ extension World {
             world.monitorConsistency(on: node)
             guard let shell = world.nodes[node].shell, try world.comparesReplicas(node) else { return }
             try world.injectSilentDamage(on: node)
+            try world.injectUnreadableRows(on: node)
             let marks: ReplicaMarks = try world.marks(node)
             try world.checkContainment(on: node, marks)
             if marks.unverifiedAt != nil { try world.holdLogs(for: node) }
@@ -34,6 +35,7 @@ extension World {
         try discardStaged(marks.repairRows, on: node)
         guard let (scope, mark) = marks.quarantined.min(by: { $0.key < $1.key }), !isEnding else { return }
         guard !shell.driver.core.isLeader else { return post(.handOver, to: node) }
+        if shell.driver.waitsFor == SnapshotRepair.waitName { return try repairBySnapshot(marks, shell, on: node) }
         let donors: [Member] = shell.driver.core.membership.members.filter {
             $0.id != shell.driver.id && $0.id == mark.trusted ?? $0.id && $0.standing == .voter
         }

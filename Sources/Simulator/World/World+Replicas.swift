@@ -109,6 +109,7 @@ extension World {
     }
 
     private mutating func completed(_ completion: WriteCompletion, _ node: Int) throws {
+        if let damage = completion.damage { try noticeDamage(node, damage) }
         if let name = completion.waitsFor {
             note(node, "waits for \(name)")
             let hasLagged = lags(node)

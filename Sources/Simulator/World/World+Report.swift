@@ -35,6 +35,9 @@ extension World {
         public var disksLost = 0
         public var silentlyDamaged: Int = 0
         public var repairs: Int = 0
+        /// Shards whose rows were made unreadable, and the repairs after apply had reached such rows.
+        public var madeUnreadable: Int = 0
+        public var snapshotRepairs: Int = 0
         /// Silent damage in the only independent copy of a group's current state.
         public var undetectable: Int = 0
         public var damaged = 0
@@ -82,6 +85,8 @@ extension World {
             disksLost += other.disksLost
             silentlyDamaged += other.silentlyDamaged
             repairs += other.repairs
+            madeUnreadable += other.madeUnreadable
+            snapshotRepairs += other.snapshotRepairs
             undetectable += other.undetectable
             damaged += other.damaged
             answered += other.answered
@@ -105,6 +110,7 @@ extension World {
                 + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
                 + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed (\(inherited) after a restart), "
                 + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
+                + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =

@@ -206,6 +206,8 @@ struct WorldGroup {
         var isNoticed = false
         /// The disk is another one. The one before had the log on it up to here.
         var lostThrough: LogIndex?
+        /// Only shard rows are damaged, so the operator leaves the disk in place.
+        var repairsItself: Bool = false
         var isLost: Bool { lostThrough != nil }
     }
 
