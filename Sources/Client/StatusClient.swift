@@ -21,6 +21,16 @@ public final class StatusClient: Sendable {
         connections.keepOnly(Set(addresses.compactMap { Address($0) }))
     }
 
+    /// Why the node could not start with its current files. Release 0.2.0 and earlier never report a problem.
+    package func restartProblem(at address: String) async throws(ClientError) -> String? {
+        try await call(address, timeout: timeout) { client, options in
+            var request = Flotilla_V1_NodeStatusRequest()
+            (request.brief, request.checkRestart) = (true, true)
+            let response = try await Flotilla_V1_Status.Client(wrapping: client).node(request, options: options)
+            return response.restartProblem.isEmpty ? nil : response.restartProblem
+        }
+    }
+
     /// - Parameter changes: whoever hears nothing must not think that nothing was done.
     func call<Result: Sendable>(
         _ address: String, timeout: Duration, changes: Bool = false,

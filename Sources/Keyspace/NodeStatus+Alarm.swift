@@ -13,17 +13,19 @@ extension NodeStatus {
             public static let unsupportedPeer: Kind = Kind(rawValue: "unsupportedPeer")
             /// The controller's replicas disagree with each other or with the groups. Migrations are held.
             public static let controllerMismatch: Kind = Kind(rawValue: "controllerMismatch")
-            /// This node's copy of a shard differs from the majority's. It is not served until it is repaired.
+            /// This node's copy of a shard is unreadable or differs from the majority's. It is not served until its repair.
             public static let damagedShard: Kind = Kind(rawValue: "damagedShard")
             /// The replicas of a shard differ, and no majority agrees.
             public static let shardMismatch: Kind = Kind(rawValue: "shardMismatch")
             /// This node's data came with a snapshot that no second replica has confirmed yet.
             public static let unverifiedSnapshot: Kind = Kind(rawValue: "unverifiedSnapshot")
+            /// This node's certificate or its CA has expired, so new TLS connections fail.
+            public static let invalidCertificate: Kind = Kind(rawValue: "invalidCertificate")
 
             /// The kinds that this build raises.
             public static let known: [Kind] = [
                 .unsupportedEntry, .unsupportedPeer, .controllerMismatch, .damagedShard, .shardMismatch,
-                .unverifiedSnapshot,
+                .unverifiedSnapshot, .invalidCertificate,
             ]
         }
 

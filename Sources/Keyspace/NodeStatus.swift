@@ -143,6 +143,8 @@ public struct NodeStatus: Sendable, Equatable {
     /// `nil` for releases cada8d8 and 70b7754.
     public var versions: Versions?
     public var alarms: [Alarm] = []
+    /// A certificate expires soon, or the node has rejected its new TLS files.
+    public var certificateWarning: String?
     /// Of a group node: its requests to the controller have been failing for seconds.
     public var isControllerUnreachable: Bool = false
     /// It takes part in automatic leader balancing.
@@ -276,11 +278,15 @@ public struct ShardStatus: Sendable, Equatable {
     /// Of an exact status only: the log index that it is of, and the content hashes of keys and of sessions in the text
     /// form of docs/reference/formats.md.
     public var exact: Exact?
+    /// Reading the shard for this status found damage. It has no hashes, and its counts mean nothing.
+    public var isUnreadable: Bool = false
 
     public struct Exact: Sendable, Equatable {
         public var appliedIndex: UInt64
         public var userHash: String
         public var sessionHash: String
+        /// The part of `sessionHash` that covers the elements of collections; `nil` from release 0.2.0 and earlier.
+        public var elementHash: String?
 
         public init(appliedIndex: UInt64, userHash: String, sessionHash: String) {
             self.appliedIndex = appliedIndex

@@ -10,6 +10,7 @@ import auth_checks  # noqa: F401
 import auth_matrix_checks  # noqa: F401
 import browser_checks  # noqa: F401
 import certificate_chain_checks  # noqa: F401
+import certificate_expiry_checks  # noqa: F401
 import checks
 import cli_checks  # noqa: F401
 import compaction_checks  # noqa: F401
@@ -48,6 +49,7 @@ import redis_mode_checks  # noqa: F401
 import redis_pipeline_checks  # noqa: F401
 import redis_pubsub_checks  # noqa: F401
 import redis_script_checks  # noqa: F401
+import repair_checks  # noqa: F401
 import restore_checks  # noqa: F401
 import robustness_checks  # noqa: F401
 import runner_checks  # noqa: F401

@@ -35,6 +35,19 @@ import Testing
         #expect(busy.problems.isEmpty)
     }
 
+    @Test func warningsAreNotProblems() {
+        #expect(group(1).warnings.isEmpty)
+        let expiring = group(1) { if $0?.id == 2 { $0?.certificateWarning = "a certificate expires" } }
+        #expect(expiring.problems.isEmpty && expiring.warnings.map(\.subject) == ["db2:5001 (group 1)"])
+        let alone = group(1) { $0?.members.removeLast(2) }
+        #expect(alone.problems.isEmpty && alone.warnings.map(\.subject) == ["group 1"])
+    }
+
+    @Test func aMemberWithAnExpiredCertificateIsNotReady() {
+        let expired = group(1) { if $0?.id == 2 { $0?.alarms = [.init(.invalidCertificate, "expired")] } }
+        #expect(expired.readyMembers.count == 2 && expired.refusalToStop("db0:5001") != nil)
+    }
+
     @Test(arguments: 1...10) func leadersSpreadOnceAndStay(groupCount: Int) {
         var leaders = [UInt64](repeating: 0, count: groupCount + 1)
         var balance = LeaderBalance()

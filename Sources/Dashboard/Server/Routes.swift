@@ -186,14 +186,7 @@ struct Routes: Sendable {
                 tasks.addTask {
                     do throws(ClientError) {
                         let answer = try await status.node(address, exactShards: [shard])
-                        guard let row = answer.shards.first(where: { $0.shard == shard }) else {
-                            return ReplicaContent(
-                                nodeID: answer.id, address: address, error: "the node has no shard \(shard)")
-                        }
-                        return ReplicaContent(
-                            nodeID: answer.id, address: address, isVoter: answer.role != .learner,
-                            hash: row.exact?.userHash ?? "", keys: row.keys,
-                            appliedIndex: row.exact?.appliedIndex ?? 0)
+                        return ReplicaContent(shard, in: answer, address: address)
                     } catch {
                         return ReplicaContent(nodeID: node.id, address: address, error: error.message)
                     }

@@ -20,7 +20,7 @@ public struct ShardContents: Encodable, Sendable {
     /// User keys, and the bytes of them and their values.
     public var keys: UInt64 = 0
     public var bytes: UInt64 = 0
-    /// `ContentHash.description` of the user records: equal on every engine, and what a node's status says.
+    /// `ContentHash.description` of the keys and collection elements. It is equal on every engine, and in `group status`.
     public var contentHash = ""
     public var sessions: UInt64 = 0
     public var sessionHash = ""
@@ -55,7 +55,8 @@ public struct ShardContents: Encodable, Sendable {
 
     /// One for all records of a scan, so that nothing is made for each.
     private final class Tally {
-        private var hashes = ShardHashes()
+        private var content: ContentHash = ContentHash()
+        private var internalRows: ContentHash = ContentHash()
         private var keys: UInt64 = 0
         private var bytes: UInt64 = 0
         private var sessions: UInt64 = 0
@@ -67,12 +68,15 @@ public struct ShardContents: Encodable, Sendable {
 
         func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
             guard key.first == KeyRows.user else {
-                if key.first == KeyRows.element { bytes += UInt64(key.count + value.count) }
+                if key.first == KeyRows.element {
+                    bytes += UInt64(key.count + value.count)
+                    content.add(key: key, value: value)
+                }
                 if key.first == ShardRows.session { sessions += 1 }
-                hashes.session.add(key: key, value: value)
+                internalRows.add(key: key, value: value)
                 return
             }
-            hashes.user.add(key: key, value: value)
+            content.add(key: key, value: value)
             if minKey == nil { minKey = Array(key.dropFirst()) }
             _ = last.advance(to: key)
             keys += 1
@@ -83,8 +87,8 @@ public struct ShardContents: Encodable, Sendable {
 
         var contents: ShardContents {
             ShardContents(
-                keys: keys, bytes: bytes, contentHash: hashes.user.description, sessions: sessions,
-                sessionHash: hashes.session.description, minKey: minKey,
+                keys: keys, bytes: bytes, contentHash: content.description, sessions: sessions,
+                sessionHash: internalRows.description, minKey: minKey,
                 maxKey: last.bytes.map { Array($0.dropFirst()) },
                 biggest: biggest.sorted)
         }

@@ -1,6 +1,7 @@
 internal import Engines
 internal import Keyspace
 internal import Logging
+internal import RaftHost
 internal import Synchronization
 
 /// A node runs one compaction at a time. It continues if the client that started it disconnects.
@@ -46,6 +47,7 @@ extension Node {
             }
             do { try await offloadLong { try self.compact(engine, progress) } } catch {
                 log.error("compaction failed: \(error)")
+                if case EngineError.corruption = error { integrity.suspect() }
                 compaction.state.withLock { $0.status.error = "\(error)" }
             }
             holding.cancel()

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -27,6 +28,7 @@ extension Node {
         status.obstacle = obstacle
         status.versions = versions
         status.alarms = alarms.all
+        status.certificateWarning = options.tls?.certificates.warning
         status.consistency = integrity.counts
         if let statistics = try? engine.statistics() {
             status.storageBytes = statistics.storageBytes
@@ -54,5 +56,15 @@ extension Node {
         status.snapshotsSent = replica.snapshotsSent
         status.members = Self.members(replica)
         return status
+    }
+
+    /// Why this node could not start with its current files. It reads them, so it blocks.
+    func restartProblem() -> String? {
+        do throws(EngineError) {
+            guard try NodeDirectory.identity(at: options.directory) != nil else {
+                return "\(options.directory)/FLOTILLA is missing; restore the file, or replace the node"
+            }
+        } catch { return error.description }
+        return options.restartProblem?()
     }
 }

@@ -114,6 +114,9 @@ final class Node<Machine: StateMachine>: Sendable {
         let families = families
         try directory.givingRoom { () throws(EngineError) in try families.sweepUnmapped() }
         layout = try families.layout(of: options.gid)
+        if !options.isController {
+            (engine as? any DamageTrackingEngine)?.tolerateDamage(outside: [FamilyTable.node, layout.log, layout.meta])
+        }
         var log = log
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
@@ -158,7 +161,13 @@ final class Node<Machine: StateMachine>: Sendable {
         if let advice = fence.current?.advice { return NodeStatus.Obstacle(.unknown, advice) }
         return state.withLock { $0.core.condition }?.obstacle
             ?? alarms[.unsupportedEntry].map { NodeStatus.Obstacle(.unknown, $0) }
-            ?? host?.status.condition.map { NodeStatus.Obstacle(.storage, $0.description) }
+            ?? storageProblem.map { NodeStatus.Obstacle(.storage, $0) }
+    }
+
+    private var storageProblem: String? {
+        guard let status = host?.status else { return nil }
+        if let condition = status.condition { return condition.description }
+        return status.waitsFor == SnapshotRepair.waitName ? "apply is paused until a damaged shard is repaired" : nil
     }
 
     /// Set when the replica has stopped for good.
@@ -331,24 +340,11 @@ final class Node<Machine: StateMachine>: Sendable {
         let relief = Task { [weak self] in
             while !Task.isCancelled {
                 try? await Task.sleep(for: .seconds(1))
-                await self?.handOverForWantOfRoom()
+                self?.checkCertificate()
+                await self?.transferLeadershipIfUnfit()
             }
         }
         reliefTask.withLock { $0 = relief }
-    }
-
-    /// A leader that must refuse new values gives way to a member that need not.
-    private func handOverForWantOfRoom() async {
-        guard space.isShort, let host, case let replica = host.status, replica.role == .leader else { return }
-        let candidates = RoomSuccessor.candidates(
-            for: id, in: replica.membership, live: replica.live, matches: replica.matches)
-        let successor = await RoomSuccessor.first(among: candidates) { member in
-            guard let found = await identify(address(of: member)) else { return false }
-            return found.id == member.id && !found.isShortOfSpace
-        }
-        guard let successor else { return }
-        log.info("this node's disk is full; transferring leadership to node \(successor.id)")
-        host.transferLeadership(to: successor.id)
     }
 
     /// `body` is called after each change of the replica's role, term, leader or members, and of what it waits for, from
@@ -403,7 +399,11 @@ final class Node<Machine: StateMachine>: Sendable {
             space.noteFull()
         case .damaged(let error):
             integrity.suspect()
-            log.critical("\(error); replace this member once the others are healthy: `flotilla group member replace`")
+            log.critical(
+                """
+                \(error); check the disk; unless a repair follows, replace this member once the others are healthy: \
+                `flotilla group member replace`
+                """)
         case .clockJumped(let ahead):
             if ahead > 0 {
                 log.error(

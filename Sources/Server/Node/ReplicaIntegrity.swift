@@ -89,7 +89,7 @@ final class ReplicaIntegrity: Sendable {
             change(&state)
             hasQuarantine.store(!state.marks.quarantined.isEmpty, ordering: .releasing)
             alarms[.damagedShard] = Self.list(state.marks.quarantined.keys).map {
-                "this node's copy of \($0) differs from the other replicas and is not served; "
+                "this node's copy of \($0) is damaged and is not served; "
                     + (state.repairFailure.map { "the repair is waiting: \($0)" } ?? "a repair is under way")
             }
             alarms[.unverifiedSnapshot] = state.marks.unverifiedAt.map { _ in

@@ -44,6 +44,8 @@ public struct ServeOptions: Sendable {
     public var respFlush = false
     /// Forward the gRPC key requests of clients that do not route by themselves.
     public var forwardsRequests: Bool = false
+    /// Reads the files that these options came from again, and returns why a start would now fail.
+    package var restartProblem: (@Sendable () -> String?)?
     /// Let the controller spread leaders over hosts.
     public var balancesLeaders: Bool = true
     /// What may be held for clients and peers at once, in MiB; `nil`: a share of the machine's memory.

@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
+internal import RaftHost
 internal import RaftLog
 
 /// What a group's node says of its shards.
@@ -19,7 +20,6 @@ extension LocalGroup {
         status.logTimeMs = try reader.logTime()
         status.transfers = target.transfers
         if status.role == .leader { status.hotKeys = hotKeys.now }
-        let index = try reader.applied().position.index
         var sizer: ShardSizer = ShardSizer(reader: reader, view: snapshot, engine: node.engine)
         for (shard, record) in try reader.records().sorted(by: { $0.key < $1.key }) where record.state != .gone {
             let isExact = isExact || exactShards.contains(shard)
@@ -31,12 +31,12 @@ extension LocalGroup {
             } else if let move = map?.row(shard)?.move, move.to == layout.gid, move.phase == .collecting {
                 row.state = .gcing
             }
-            try sizer.measure(&row, sessions: record.sessions, isExact: isExact)
-            if isExact {
-                let hashes = try reader.hashes(shard)
-                row.exact = .init(
-                    appliedIndex: index, userHash: hashes.user.description,
-                    sessionHash: hashes.session.description)
+            do {
+                try sizer.measure(&row, sessions: record.sessions, isExact: isExact)
+                if isExact { row.exact = try reader.exactStatus(of: shard) }
+            } catch let error as EngineError where error.isDamage {
+                node.host?.noteDamage(error)
+                (row.isUnreadable, row.keysEstimated) = (true, true)
             }
             status.shards.append(row)
         }

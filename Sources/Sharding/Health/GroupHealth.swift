@@ -4,6 +4,7 @@ extension NodeStatus {
     /// Why the node does not count toward its group's quorum, by its own state.
     package var participationProblem: String? {
         if let obstacle { return obstacle.sentence }
+        if let alarm = alarms.first(where: { $0.kind == .invalidCertificate }) { return alarm.message }
         if leaderID == nil { return "the node knows no leader" }
         return role == .learner ? "the node has no vote yet" : nil
     }
@@ -15,10 +16,13 @@ package struct GroupHealth: Sendable {
         package let address: String
         /// `nil` if the node did not respond.
         package let status: NodeStatus?
+        /// Why the TLS handshake or the authorization failed.
+        let refusal: String?
 
-        package init(address: String, status: NodeStatus?) {
+        package init(address: String, status: NodeStatus?, refusal: String? = nil) {
             self.address = address
             self.status = status
+            self.refusal = refusal
         }
     }
 
@@ -54,6 +58,7 @@ package struct GroupHealth: Sendable {
         func problem(_ text: String, _ remedy: String) -> Problem {
             Problem("\(member.address) (\(name))", text, remedy: remedy)
         }
+        if let refusal = member.refusal { return problem("no secure connection", refusal) }
         guard let status = member.status else {
             return problem("unreachable", "start the node, or replace it with `flotilla group member replace`")
         }
@@ -94,8 +99,28 @@ package struct GroupHealth: Sendable {
         return problems
     }
 
-    /// Why stopping a member would leave no quorum of ready voters with free disk space; `nil` if it is safe.
+    /// Risks that do not affect service yet.
+    package var warnings: [Problem] {
+        var warnings = members.compactMap { member in
+            member.status?.certificateWarning.map {
+                Problem("\(member.address) (\(name))", $0, remedy: "replace the file; the node reloads it within 1 s")
+            }
+        }
+        if leader?.status?.members.count(where: \.isVoter) == 1 {
+            warnings.append(
+                Problem(
+                    name, "it has only one voter, and tolerates no failure",
+                    remedy: "add two nodes with `flotilla group member add`"))
+        }
+        return warnings
+    }
+
+    /// Why a member must keep running; `nil` if it is safe to stop. The others must be a quorum of ready voters with free
+    /// disk space.
     package func refusalToStop(_ address: String) -> String? {
+        if let refusal = members.first(where: { $0.address == address })?.refusal {
+            return "it may not restart with its current files: \(refusal)"
+        }
         guard let leader = leader?.status else { return "\(name) has no leader" }
         let quorum: Int = leader.members.count { $0.isVoter } / 2 + 1
         let remaining: Int = readyMembers.count { $0.address != address && $0.status?.isShortOfSpace == false }

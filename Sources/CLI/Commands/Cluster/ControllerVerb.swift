@@ -35,6 +35,7 @@ struct ControllerVerb: AsyncParsableCommand {
                 httpPort: serve.httpPort,
                 memoryBudgetMebibytes: serve.memoryBudget, moveRateMebibytes: serve.moveRate)
             try serve.complete(&options)
+            options.restartProblem = RestartCheck(serve).problem
             options.forwardsRequests = serve.forward
             options.balancesLeaders = serve.leaderBalancing
             try await serve.run(options) {

@@ -62,6 +62,7 @@ struct GroupVerb: AsyncParsableCommand {
             (options.checkIntervalSeconds, options.checkRateMebibytes) = (checkInterval, checkRate)
             try resp.complete(&options)
             try serve.complete(&options)
+            options.restartProblem = RestartCheck(serve, resp).problem
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)
                 return ServeArguments.Running(
@@ -77,7 +78,7 @@ struct GroupVerb: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
         @Option(help: "Only this group.") var gid: GroupID?
         @Option(help: "Ask this node (HOST:PORT) instead of finding nodes through the controller.") var node: String?
-        @Flag(help: "Count keys and compute content hashes by scanning.") var exact = false
+        @Flag(help: "Scan every replica, and print its key counts and content hashes.") var exact = false
 
         func validate() throws {
             if let node { try requireAddress(node, "--node") }
@@ -101,7 +102,7 @@ struct GroupVerb: AsyncParsableCommand {
                 }
             }
             if cluster.format == .json {
-                try writeJSON(nodes.map(NodeOutput.init))
+                try writeJSON(nodes.map { NodeOutput($0, among: nodes) })
             } else {
                 try StandardOutput.write(text(nodes))
             }
@@ -123,12 +124,15 @@ struct GroupVerb: AsyncParsableCommand {
                         ?? members.first(where: { $0.status != nil }),
                     let status = speaker.status
                 else { continue }
+                if exact {
+                    text += ReplicaContents(of: gid, among: members).text + "\n"
+                    continue
+                }
                 text += tableText(
-                    ["SHARD", "STATE", "KEYS", "BYTES"] + (exact ? ["CONTENT"] : []),
+                    ["SHARD", "STATE", "KEYS", "BYTES"],
                     status.shards.map { shard -> [String] in
                         let keys: String = (shard.keysEstimated ? "~" : "") + "\(shard.keys)"
-                        let row = ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
-                        return exact ? row + [shard.exact?.userHash ?? ""] : row
+                        return ["\(shard.shard)", shard.state.rawValue, keys, "\(shard.bytes)"]
                     })
                 text += "\n"
             }

@@ -9,7 +9,8 @@ struct HealthCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "health", abstract: "Check the whole cluster, and print each problem with its remedy.",
         discussion: """
-            The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 69 if the controller is unavailable.
+            The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 69 if the controller is unavailable. \
+            Warnings do not change it.
 
             Example: flotilla health --can-stop db1:6001
             """)
@@ -25,12 +26,13 @@ struct HealthCommand: AsyncParsableCommand {
         let healthy: Bool
         let groups: [Group]
         let problems: [GroupHealth.Problem]
+        let warnings: [GroupHealth.Problem]
         var canStop: Bool?
         var reason: String?
     }
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Exit with 0 only if the group of this node, HOST:PORT, keeps a caught-up quorum without it.")
+    @Option(help: "Exit with 0 only if this node, HOST:PORT, could restart and its group keeps a caught-up quorum.")
     var canStop: String?
 
     func validate() throws { if let canStop { try requireAddress(canStop, "--can-stop") } }
@@ -57,7 +59,7 @@ struct HealthCommand: AsyncParsableCommand {
                 .init(
                     groupId: $0.gid, leader: $0.leader?.address, nodes: $0.members.count, ready: $0.readyMembers.count)
             },
-            problems: problems)
+            problems: problems, warnings: groups.flatMap(\.warnings))
         if let canStop {
             report.reason = map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups)
             report.canStop = report.reason == nil
@@ -84,7 +86,7 @@ struct HealthCommand: AsyncParsableCommand {
             { await cluster.nodeStatuses(addresses) }
         if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
         let first: GroupHealth = GroupHealth(
-            gid: gid, members: nodes.map { .init(address: $0.address, status: $0.status) })
+            gid: gid, members: nodes.map { .init(address: $0.address, status: $0.status, refusal: $0.refusal) })
         let responding: [String] = nodes.filter { $0.status != nil }.map { $0.address }
         guard first.readyMembers.count < responding.count else { return first }
         // Give the followers time to reach the commit index of the first sample.
@@ -93,13 +95,15 @@ struct HealthCommand: AsyncParsableCommand {
         return GroupHealth(
             gid: gid,
             members: nodes.map { node in
-                .init(address: node.address, status: later.first { $0.address == node.address }?.status)
+                .init(
+                    address: node.address, status: later.first { $0.address == node.address }?.status,
+                    refusal: node.refusal)
             }, earlier: first)
     }
 
     private func refusalToStop(_ address: String, _ groups: [GroupHealth]) async throws -> String? {
         if let group = groups.first(where: { $0.members.contains { $0.address == address } }) {
-            return group.refusalToStop(address)
+            return await refusalToStop(address, in: group)
         }
         // The node may have another name in its group.
         if let status = await cluster.nodeStatuses([address]).first?.status,
@@ -108,12 +112,21 @@ struct HealthCommand: AsyncParsableCommand {
                 $0.status?.id == status.id && $0.status?.clusterID == status.clusterID
             })
         {
-            return group.refusalToStop(member.address)
+            return await refusalToStop(member.address, in: group)
         }
         note(
             "flotilla: \(address) is not a member of this cluster; `group status` and `controller status` list the addresses"
         )
         throw Exit.notFound
+    }
+
+    private func refusalToStop(_ address: String, in group: GroupHealth) async -> String? {
+        if let refusal = group.refusalToStop(address) { return refusal }
+        guard group.members.contains(where: { $0.address == address && $0.status != nil }) else { return nil }
+        do throws(ClientError) {
+            let problem = try await cluster.makeStatusClient().restartProblem(at: address)
+            return problem.map { "it could not restart with its current files: \($0)" }
+        } catch { return "its files could not be checked: \(error.message)" }
     }
 
     private func text(_ report: Report) -> String {
@@ -128,6 +141,9 @@ struct HealthCommand: AsyncParsableCommand {
                 }) + "\n"
         for problem in report.problems {
             text += "\(problem.subject): \(problem.problem)\n  remedy: \(problem.remedy)\n"
+        }
+        for warning in report.warnings {
+            text += "warning: \(warning.subject): \(warning.problem)\n  remedy: \(warning.remedy)\n"
         }
         text += report.healthy ? "healthy\n" : "degraded\n"
         if let canStop {

@@ -26,15 +26,20 @@ struct ShardOutput: Encodable {
     var bytes: UInt64
     var epoch: UInt64
     var contentHash: String?
+    var sessionHash: String?
+    var appliedIndex: UInt64?
+    var unreadable: Bool?
 
-    init(_ shard: ShardStatus, of gid: GroupID) {
+    init(_ shard: ShardStatus, of gid: GroupID, _ contents: ReplicaContents) {
         shardId = shard.shard
         groupId = gid
         state = shard.state.rawValue
         (keys, keysEstimated) = (shard.keys, shard.keysEstimated)
         bytes = shard.bytes
         epoch = shard.epoch
-        contentHash = shard.exact?.userHash
+        contentHash = contents.contentHash(of: shard)
+        (sessionHash, appliedIndex) = (shard.exact?.sessionHash, shard.exact?.appliedIndex)
+        unreadable = shard.isUnreadable ? true : nil
     }
 }
 
@@ -88,7 +93,10 @@ struct NodeOutput: Encodable {
     var shards: [ShardOutput]?
     var arriving: [ArrivalOutput]?
 
-    init(_ node: AskedNode) {
+    init(_ node: AskedNode) { self.init(node, among: [node]) }
+
+    /// - Parameter nodes: those whose content hashes must be comparable with this node's.
+    init(_ node: AskedNode, among nodes: [AskedNode]) {
         address = node.address
         groupId = node.gid
         guard let status = node.status else {
@@ -121,7 +129,8 @@ struct NodeOutput: Encodable {
         condition = status.problem ?? Self.clock(status)
         conditionReason = status.obstacle?.reason
         logTimeMs = status.logTimeMs == 0 ? nil : status.logTimeMs
-        shards = status.shards.map { ShardOutput($0, of: status.gid) }
+        let contents = ReplicaContents(of: status.gid, among: nodes)
+        shards = status.shards.map { ShardOutput($0, of: status.gid, contents) }
         arriving = Set(status.arrivals.map(\.shard) + status.transfers.map(\.shard)).sorted().map {
             ArrivalOutput($0, status)
         }

@@ -6,6 +6,7 @@ import FlotillaCommandSupport
 struct ServerConfig {
     /// Plain `FLOTILLA_` variables configure clients, and a shell that exports them may also start servers.
     private static let prefix: String = "FLOTILLA_SERVER_"
+    static let fileVariable: String = prefix + "CONFIG"
     private static var servers: [(words: [String], command: any ParsableCommand.Type)] {
         [
             (["controller", "serve"], ControllerVerb.Serve.self), (["group", "serve"], GroupVerb.Serve.self),
@@ -24,7 +25,7 @@ struct ServerConfig {
             Set(typed).isDisjoint(with: ["-h", "--help", "--version", "--exit-with-parent"])
         else { return nil }
         var variables: [String: String] = environment().filter { $0.key.hasPrefix(Self.prefix) && !$0.value.isEmpty }
-        let defaultPath: String? = variables.removeValue(forKey: Self.prefix + "CONFIG")
+        let defaultPath: String? = variables.removeValue(forKey: Self.fileVariable)
         let path: String? = try Self.configPath(in: typed) ?? defaultPath
         guard path != nil || !variables.isEmpty else { return nil }
 

@@ -1,10 +1,11 @@
+internal import FlotillaSharding
 public import Keyspace
 
 /// What one replica answered when it was asked to read a whole shard.
 public struct ReplicaContent: Sendable, Equatable {
     public var nodeID: UInt64
     public var address: String
-    /// The content hash of the shard's keys and values, as text.
+    /// The content hash of the shard's keys, values and collection elements, as text.
     public var hash: String?
     public var keys: UInt64?
     /// Up to where the log was applied in what was read.
@@ -12,6 +13,9 @@ public struct ReplicaContent: Sendable, Equatable {
     public var error: String?
     /// Its answer counts towards the majority. A learner's contents must agree like any other's.
     public var isVoter: Bool
+    /// If set, the report derives `hash` from it.
+    var exact: ShardStatus.Exact?
+    var isUnreadable: Bool = false
 
     public init(
         nodeID: UInt64, address: String, isVoter: Bool = true, hash: String? = nil, keys: UInt64? = nil,
@@ -26,6 +30,18 @@ public struct ReplicaContent: Sendable, Equatable {
         self.error = error
     }
 
+    /// - Parameter status: exact for this shard.
+    package init(_ shard: ShardID, in status: NodeStatus, address: String) {
+        self.init(nodeID: status.id, address: address, isVoter: status.role != .learner)
+        let row = status.shards.first { $0.shard == shard }
+        (exact, isUnreadable) = (row?.exact, row?.isUnreadable ?? false)
+        if let exact {
+            (keys, appliedIndex) = (row?.keys, exact.appliedIndex)
+        } else {
+            error = isUnreadable ? "its copy is damaged and unreadable" : "the node has no shard \(shard)"
+        }
+    }
+
     var hasAnswered: Bool { error == nil && hash != nil }
 }
 
@@ -35,7 +51,7 @@ extension Answer {
         public enum Verdict: String, Encodable, Sendable {
             /// All that answered hold the same, and a majority of the voters did.
             case agree
-            /// Two replicas at one index hold different things: damage.
+            /// Two replicas at one index hold different things, or one is unreadable: damage.
             case differ
             /// They were read at different indexes, and writes came in between: ask again.
             case changing
@@ -61,7 +77,14 @@ extension Answer {
         public init(shardId: ShardID, groupId: GroupID, replicas: [ReplicaContent], memberCount: Int) {
             self.shardId = shardId
             self.groupId = groupId
-            verdict = Self.verdict(on: replicas, memberCount: memberCount)
+            let comparison = ContentComparison(replicas.compactMap(\.exact))
+            let replicas = replicas.map { replica in
+                var replica = replica
+                replica.hash = replica.exact.map(comparison.contentHash) ?? replica.hash
+                return replica
+            }
+            let isDamaged = comparison.showsDamage || replicas.contains(where: \.isUnreadable)
+            verdict = isDamaged ? .differ : Self.verdict(on: replicas, memberCount: memberCount)
             self.replicas = replicas.sorted { ($0.nodeID, $0.address) < ($1.nodeID, $1.address) }.map {
                 Replica(
                     nodeId: $0.nodeID, address: $0.address, hash: $0.hash, keys: $0.keys,

@@ -56,6 +56,15 @@ package final class CertificateStore: Sendable {
         }
     }
 
+    /// Why peers now refuse the certificate in use, which was valid when it was loaded.
+    package var expiryProblem: String? { current.expiryProblem }
+
+    /// What will become a problem: rejected files, or a certificate that expires soon.
+    package var warning: String? {
+        if let failure = state.withLock({ $0.failure }) { return "its TLS files were rejected: \(failure)" }
+        return current.expiryWarnings(at: CertificateSummary.now).first
+    }
+
     /// Takes over the process's SIGHUP, so it is for programs only.
     package func reloadOnHangup() {
         signal(SIGHUP, SIG_IGN)
@@ -100,12 +109,8 @@ package final class CertificateStore: Sendable {
     private func warnOfExpiry() {
         let now: Int = CertificateSummary.now
         guard let log, state.withLock({ now >= $0.nextExpiryWarning }) else { return }
-        let loaded: LoadedCertificates = current
-        let lists = [(files.own?.certificate ?? "", loaded.chain), (files.ca, loaded.authorities.summaries)]
-        for (path, certificates) in lists {
-            guard let due: CertificateSummary = certificates.first(where: { $0.expiresSoon(at: now) }) else { continue }
-            let problem: String = due.validityProblem(at: now) ?? "expires on \(due.expiryText); renew it"
-            log.warning("a certificate in \(path) \(problem)")
+        for warning in current.expiryWarnings(at: now) {
+            log.warning(warning)
             state.withLock { $0.nextExpiryWarning = now + Self.expiryWarningSeconds }
         }
     }

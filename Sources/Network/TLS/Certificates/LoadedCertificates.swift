@@ -87,6 +87,28 @@ struct LoadedCertificates: Sendable {
             }
     }
 
+    /// An expired CA counts only if the endpoint's own chain depends on it.
+    var expiryProblem: String? {
+        guard let path = source.certificate?.path,
+            (chain + authorities.summaries).contains(where: { $0.validityProblem() != nil })
+        else { return nil }
+        if CertificateSummary.now > authorities.lastExpiry {
+            return "the CA in \(source.ca.path) has expired; renew it"
+        }
+        let problem =
+            authorities.canVerify ? authorities.problem(with: own, for: .serverAuth) : chain.first?.validityProblem()
+        return problem.map { "the certificate in \(path) \($0)" }
+    }
+
+    /// At most one for each file.
+    func expiryWarnings(at now: Int) -> [String] {
+        [(source.certificate?.path ?? "", chain), (source.ca.path, authorities.summaries)].compactMap { path, list in
+            list.first { $0.expiresSoon(at: now) }.map {
+                "a certificate in \(path) " + ($0.validityProblem(at: now) ?? "expires on \($0.expiryText); renew it")
+            }
+        }
+    }
+
     /// Runs a handshake with itself in memory, so that the certificate meets the same verifier as at a peer.
     func validate(asNodeAt endpoint: Address) throws(TLSError) {
         let subject: String = "the certificate in \(source.certificate?.path ?? "")"

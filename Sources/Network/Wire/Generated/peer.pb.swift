@@ -454,6 +454,9 @@ public nonisolated struct Flotilla_V1_IdentifyResponse: Sendable {
   /// The newest cluster version that its build supports; 0 in releases cada8d8 and 70b7754.
   public var newestVersion: UInt32 = 0
 
+  /// It would give leadership up again, because its certificate has expired or a shard is quarantined.
+  public var declinesLeadership: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1609,7 +1612,7 @@ nonisolated extension Flotilla_V1_IdentifyRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1628,6 +1631,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       case 9: try { try decoder.decodeSingularBoolField(value: &self.wasMember) }()
       case 10: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
       case 11: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
+      case 12: try { try decoder.decodeSingularBoolField(value: &self.declinesLeadership) }()
       default: break
       }
     }
@@ -1667,6 +1671,9 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if self.newestVersion != 0 {
       try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 11)
     }
+    if self.declinesLeadership != false {
+      try visitor.visitSingularBoolField(value: self.declinesLeadership, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1682,6 +1689,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if lhs.wasMember != rhs.wasMember {return false}
     if lhs.formats != rhs.formats {return false}
     if lhs.newestVersion != rhs.newestVersion {return false}
+    if lhs.declinesLeadership != rhs.declinesLeadership {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -322,6 +322,9 @@ public nonisolated struct Flotilla_V1_NodeStatusRequest: Sendable {
   /// Leave out shards, migrations and Redis metrics, so that no data is read.
   public var brief: Bool = false
 
+  /// Read the files that a restart would read, and set `restart_problem`.
+  public var checkRestart: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -589,6 +592,18 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
   public var balancesLeaders: Bool {
     get {_storage._balancesLeaders}
     set {_uniqueStorage()._balancesLeaders = newValue}
+  }
+
+  /// A certificate expires soon, or the node has rejected its new TLS files.
+  public var certificateWarning: String {
+    get {_storage._certificateWarning}
+    set {_uniqueStorage()._certificateWarning = newValue}
+  }
+
+  /// With `check_restart`: why the node could not start with its current files; empty if it could.
+  public var restartProblem: String {
+    get {_storage._restartProblem}
+    set {_uniqueStorage()._restartProblem = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -892,6 +907,12 @@ public nonisolated struct Flotilla_V1_ShardStatus: Sendable {
 
   /// Otherwise `keys` is an estimate.
   public var keysExact: Bool = false
+
+  /// The part of `session_hash` that covers the elements of collections. Empty in release 0.2.0 and earlier.
+  public var elementHash: String = String()
+
+  /// Reading the shard found damage. It has no hashes, and its counts mean nothing.
+  public var unreadable: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1278,7 +1299,7 @@ nonisolated extension Flotilla_V1_TransferLeaderRequest: SwiftProtobuf.Message, 
 
 nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatusRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0\u{1}brief\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}exact\0\u{3}exact_shards\0\u{1}brief\0\u{3}check_restart\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1289,6 +1310,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
       case 1: try { try decoder.decodeSingularBoolField(value: &self.exact) }()
       case 2: try { try decoder.decodeRepeatedUInt32Field(value: &self.exactShards) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.brief) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.checkRestart) }()
       default: break
       }
     }
@@ -1304,6 +1326,9 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
     if self.brief != false {
       try visitor.visitSingularBoolField(value: self.brief, fieldNumber: 3)
     }
+    if self.checkRestart != false {
+      try visitor.visitSingularBoolField(value: self.checkRestart, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1311,6 +1336,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
     if lhs.exact != rhs.exact {return false}
     if lhs.exactShards != rhs.exactShards {return false}
     if lhs.brief != rhs.brief {return false}
+    if lhs.checkRestart != rhs.checkRestart {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1318,7 +1344,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1366,6 +1392,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _alarms: [Flotilla_V1_NodeAlarm] = []
     var _controllerUnreachable: Bool = false
     var _balancesLeaders: Bool = false
+    var _certificateWarning: String = String()
+    var _restartProblem: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1421,6 +1449,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _alarms = source._alarms
       _controllerUnreachable = source._controllerUnreachable
       _balancesLeaders = source._balancesLeaders
+      _certificateWarning = source._certificateWarning
+      _restartProblem = source._restartProblem
     }
   }
 
@@ -1484,6 +1514,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 62: try { try decoder.decodeSingularUInt64Field(value: &_storage._consistencyRepairs) }()
         case 70: try { try decoder.decodeSingularBoolField(value: &_storage._controllerUnreachable) }()
         case 71: try { try decoder.decodeSingularBoolField(value: &_storage._balancesLeaders) }()
+        case 72: try { try decoder.decodeSingularStringField(value: &_storage._certificateWarning) }()
+        case 73: try { try decoder.decodeSingularStringField(value: &_storage._restartProblem) }()
         default: break
         }
       }
@@ -1631,6 +1663,12 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if _storage._balancesLeaders != false {
         try visitor.visitSingularBoolField(value: _storage._balancesLeaders, fieldNumber: 71)
       }
+      if !_storage._certificateWarning.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._certificateWarning, fieldNumber: 72)
+      }
+      if !_storage._restartProblem.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._restartProblem, fieldNumber: 73)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1685,6 +1723,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._alarms != rhs_storage._alarms {return false}
         if _storage._controllerUnreachable != rhs_storage._controllerUnreachable {return false}
         if _storage._balancesLeaders != rhs_storage._balancesLeaders {return false}
+        if _storage._certificateWarning != rhs_storage._certificateWarning {return false}
+        if _storage._restartProblem != rhs_storage._restartProblem {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -2181,7 +2221,7 @@ nonisolated extension Flotilla_V1_PeerRoundTrip: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ShardStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}group\0\u{1}state\0\u{1}epoch\0\u{1}keys\0\u{1}bytes\0\u{3}user_hash\0\u{3}session_hash\0\u{3}applied_index\0\u{1}reads\0\u{1}writes\0\u{3}keys_exact\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shard\0\u{1}group\0\u{1}state\0\u{1}epoch\0\u{1}keys\0\u{1}bytes\0\u{3}user_hash\0\u{3}session_hash\0\u{3}applied_index\0\u{1}reads\0\u{1}writes\0\u{3}keys_exact\0\u{3}element_hash\0\u{1}unreadable\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2201,6 +2241,8 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
       case 10: try { try decoder.decodeSingularUInt64Field(value: &self.reads) }()
       case 11: try { try decoder.decodeSingularUInt64Field(value: &self.writes) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.keysExact) }()
+      case 13: try { try decoder.decodeSingularStringField(value: &self.elementHash) }()
+      case 14: try { try decoder.decodeSingularBoolField(value: &self.unreadable) }()
       default: break
       }
     }
@@ -2243,6 +2285,12 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
     if self.keysExact != false {
       try visitor.visitSingularBoolField(value: self.keysExact, fieldNumber: 12)
     }
+    if !self.elementHash.isEmpty {
+      try visitor.visitSingularStringField(value: self.elementHash, fieldNumber: 13)
+    }
+    if self.unreadable != false {
+      try visitor.visitSingularBoolField(value: self.unreadable, fieldNumber: 14)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2259,6 +2307,8 @@ nonisolated extension Flotilla_V1_ShardStatus: SwiftProtobuf.Message, SwiftProto
     if lhs.reads != rhs.reads {return false}
     if lhs.writes != rhs.writes {return false}
     if lhs.keysExact != rhs.keysExact {return false}
+    if lhs.elementHash != rhs.elementHash {return false}
+    if lhs.unreadable != rhs.unreadable {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

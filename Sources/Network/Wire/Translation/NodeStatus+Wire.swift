@@ -20,6 +20,7 @@ extension NodeStatus {
         (leaderAddress, config, logTimeMs) = (wire.leaderAddress, wire.config, wire.logTimeMs)
         (engine, version) = (wire.engine, wire.version)
         (isControllerUnreachable, balancesLeaders) = (wire.controllerUnreachable, wire.balancesLeaders)
+        certificateWarning = wire.certificateWarning.isEmpty ? nil : wire.certificateWarning
         if wire.hasVersions { versions = Versions(wire.versions) }
         alarms = wire.alarms.map { Alarm(Alarm.Kind(rawValue: $0.kind), $0.message) }
         if !wire.condition.isEmpty || wire.conditionReason != .unspecified {
@@ -87,6 +88,7 @@ extension NodeStatus {
         (wire.leaderAddress, wire.config, wire.logTimeMs) = (leaderAddress, config, logTimeMs)
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
+        wire.certificateWarning = certificateWarning ?? ""
         if let versions { wire.versions = versions.wire }
         wire.alarms = alarms.map { alarm in
             var row = Flotilla_V1_NodeAlarm()
@@ -178,10 +180,11 @@ extension ShardStatus {
         self.init(
             shard: ShardID(wire.shard), state: state, epoch: wire.epoch, keys: wire.keys, bytes: wire.bytes,
             reads: wire.reads, writes: wire.writes)
-        keysEstimated = !wire.keysExact
+        (keysEstimated, isUnreadable) = (!wire.keysExact, wire.unreadable)
         if !wire.userHash.isEmpty || wire.appliedIndex > 0 {
             exact = Exact(
                 appliedIndex: wire.appliedIndex, userHash: wire.userHash, sessionHash: wire.sessionHash)
+            exact?.elementHash = wire.elementHash.isEmpty ? nil : wire.elementHash
         }
     }
 
@@ -196,10 +199,11 @@ extension ShardStatus {
             case .gcing: .gcing
             }
         (wire.keys, wire.bytes, wire.reads, wire.writes) = (keys, bytes, reads, writes)
-        wire.keysExact = !keysEstimated
+        (wire.keysExact, wire.unreadable) = (!keysEstimated, isUnreadable)
         if let exact {
             wire.appliedIndex = exact.appliedIndex
             (wire.userHash, wire.sessionHash) = (exact.userHash, exact.sessionHash)
+            wire.elementHash = exact.elementHash ?? ""
         }
         return wire
     }

@@ -11,12 +11,20 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
     let complete: @Sendable (_ status: inout NodeStatus, _ isExact: Bool, _ exactShards: Set<ShardID>) throws -> Void
 
     func node(request: Flotilla_V1_NodeStatusRequest, context: ServerContext) async throws -> Flotilla_V1_NodeStatus {
-        if request.brief { return node.status.wire }
+        var response = try await report(for: request).wire
+        if request.checkRestart {
+            response.restartProblem = try await offload { [node] in node.restartProblem() ?? "" }
+        }
+        return response
+    }
+
+    private func report(for request: Flotilla_V1_NodeStatusRequest) async throws -> NodeStatus {
+        if request.brief { return node.status }
         var report: NodeStatus = try await status(
             isExact: request.exact, exactShards: Set(request.exactShards.map { ShardID($0) }))
         let rights: Rights = try node.access.authorizer.rights(of: RoutedCall.principal)
         report.hotKeys.removeAll { !rights.canRead($0.key) }
-        return report.wire
+        return report
     }
 
     func status(isExact: Bool = false, exactShards: Set<ShardID> = []) async throws -> NodeStatus {
