@@ -12,6 +12,10 @@ import rpc
 from harness import require, wait_for
 from redis_checks import Line
 
+VERSION_4_PROTECTIONS = [
+    "results above 1 KiB for retried string commands and transactions",
+    "quorum confirmation of scripts",
+]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"
 
@@ -65,4 +69,6 @@ def require_version_3_features(cluster):
             wait_for("the key to expire", lambda: line.ask("GET", "brief") == b"$-1")
     cluster.run("user", "remove", "visitor")
     cluster.run("group", "check")
-    require(not cluster.json("upgrade", "status")["inactiveProtections"], "a protection is reported as inactive")
+    status = cluster.json("upgrade", "status")
+    inactive = status["inactiveProtections"]
+    require(inactive == (VERSION_4_PROTECTIONS if status["activeVersion"] == 3 else []), f"inactive: {inactive}")
