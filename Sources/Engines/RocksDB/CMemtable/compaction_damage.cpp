@@ -1,5 +1,5 @@
 // Assumes that the C interface's options struct begins with `rocksdb::Options`.
-#include "compaction_damage.h"
+#include "recovery_options.h"
 
 #if __has_include(<rocksdb/listener.h>)
 #include <rocksdb/listener.h>

@@ -1,6 +1,7 @@
 #ifndef FLOTILLA_RECOVERY_OPTIONS_H
 #define FLOTILLA_RECOVERY_OPTIONS_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -25,6 +26,13 @@ flotilla_replay_starts flotilla_last_replay_starts(void);
 
 /// Keeps RocksDB from creating or rotating its `LOG` file, which it does even in read-only mode.
 void flotilla_discard_info_log(struct rocksdb_options_t *options);
+
+/// Keeps the database writable when a compaction finds corruption, and records the column family instead.
+void flotilla_record_compaction_damage(struct rocksdb_options_t *options);
+
+/// Returns the error of the record at `index` and sets its column family's ID, or returns NULL after the last record.
+/// A family has at most one record. The text lives as long as the options, which must have recording enabled.
+const char *flotilla_compaction_damage(struct rocksdb_options_t *options, size_t index, uint32_t *family);
 
 #ifdef __cplusplus
 }
