@@ -145,6 +145,7 @@ def stopping_node_fails_readiness_and_delivers_replies(engine):
         node.signal(signal.SIGTERM)
         equal(blocked.answer(), b"(closed)")
         equal(status_of(f"http://127.0.0.1:{port}/readyz"), 503)
+        wait_for("the listener to close", lambda: socket.socket().connect_ex(("127.0.0.1", node.resp_port)), 5)
         slow.send("SET", "late", 1)
         equal([slow.answer(), slow.answer()], [b"$" + value, b"(closed)"])
         equal(node.process.wait(30), 0)

@@ -10,14 +10,27 @@ import Testing
         clients[1].send("BLPOP a 0|SET d 1")
         clients[2].send("SET c 1")
         var shutdown = Shutdown(node.pipeline.work, servesRedis: false)
-        #expect(shutdown.advance(now: 0, isLeader: true) == .drainConnections)
+        #expect([2_000, 2_001].map { shutdown.advance(now: $0, isLeader: true) } == [nil, .drainConnections])
         for client in clients { client.scheduler.stop() }
-        #expect(shutdown.advance(now: 5, isLeader: true) == nil)
+        #expect(shutdown.advance(now: 2_005, isLeader: true) == nil)
         #expect(try clients.map { try $0.run() } == [["1"], ["a job"], ["OK"]])
         #expect(try node.request(KvRequest(id: 1, .get(key: [1]))) == [.failed(.stopping)])
-        #expect(shutdown.advance(now: 10, isLeader: true) == .transferLeadership)
+        #expect(shutdown.advance(now: 2_010, isLeader: true) == .transferLeadership)
         for client in clients where client.scheduler.isFinished { client.close() }
-        #expect([15, 20].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .exit(isComplete: true)])
+        #expect([2_015, 2_020].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .exit(isComplete: true)])
+    }
+
+    @Test func aWorkerCanStoreThePoppedJobButTakesNoOther() throws {
+        let node = try TestNode()
+        let (worker, blocked) = (TestConnection(node), TestConnection(node, id: 2))
+        try blocked.block("BLPOP b 0")
+        #expect(try worker.run("RPUSH a x y|EVAL LPOP,a 1 a") == ["2", "x"])
+        var shutdown = Shutdown(node.pipeline.work, servesRedis: true)
+        #expect([1_000, 1_999].map { shutdown.advance(now: $0, isLeader: true) } == [nil, nil])
+        #expect(
+            try worker.run("RPUSH b x|EVAL LPOP,a 1 a") == ["1"] && blocked.run() == [] && blocked.scheduler.isFinished)
+        #expect(try TestConnection(node).run("LLEN a|LLEN b") == ["1", "1"])
+        #expect(shutdown.advance(now: 2_000, isLeader: true) == .drainConnections)
     }
 
     @Test func everyWaitHasADeadline() {
@@ -26,10 +39,10 @@ import Testing
         work.begin(.client)
         var shutdown = Shutdown(work, servesRedis: true)
         var steps: [UInt64: Shutdown.Step] = [:]
-        for now in UInt64(0)...7_000 { steps[now] = shutdown.advance(now: now, isLeader: now < 2_100) }
+        for now in UInt64(0)...7_000 { steps[now] = shutdown.advance(now: now, isLeader: now < 3_100) }
         #expect(
             steps == [
-                0: .drainConnections, 2_000: .transferLeadership, 5_000: .closeConnections,
+                1: .drainConnections, 3_000: .transferLeadership, 5_000: .closeConnections,
                 7_000: .exit(isComplete: false),
             ])
     }

@@ -7,6 +7,7 @@ extension CommandScheduler {
 
     /// Performs the next step of the blocking command.
     func advanceBlocked(_ event: BlockingCall.Event) {
+        if case .wake = event, pipeline.work.isStopping { return advanceBlocked(.cancel) }
         guard case (var call, let number)? = blocked, let mailbox, let waits = pipeline.waits else { return }
         let client = call.client
         let step = call.handle(event) { waits.hasClients(aheadOf: client) }
@@ -18,6 +19,7 @@ extension CommandScheduler {
         case .attempt(let isFirst):
             // A forwarded attempt has a session, so it survives a lost response. In cluster mode, only the first attempt
             // is redirected.
+            if client.queue != nil { noteConsumption() }
             let attempt = Transaction([call.command])
             let forwards = isFirst ? isProxy || pipeline.leads(attempt) : pipeline.routes.map != nil
             pipeline.execute(CommandBatch(attempt), for: caller, forwards: forwards) { post(.attempted($0)) }
@@ -32,7 +34,7 @@ extension CommandScheduler {
             if let result { return complete(number, slot: Slot.of(call.command.key), result) }
             if call.isCancelled { isEnding = true }
             // As in Redis, a shutdown does not look like a timeout.
-            if isStopping { replies[number].isMuted = true }
+            if call.isCancelled, pipeline.work.isStopping { replies[number].isMuted = true }
             replies.finish(number, .nullArray)
         }
     }

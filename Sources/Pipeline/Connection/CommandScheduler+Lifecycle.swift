@@ -1,5 +1,6 @@
 internal import FlotillaDataModel
 package import FlotillaRESP
+internal import Synchronization
 
 /// Opens and closes the connection, and decides whether a reply can still reach the client.
 ///
@@ -63,6 +64,11 @@ extension CommandScheduler {
     package func end(with reply: RESPValue?) {
         if let reply { add(reply, false) }
         (isEnding, input) = (true, CommandInput())
+    }
+
+    /// Extends the grace period of a `Shutdown`.
+    func noteConsumption() {
+        pipeline.work.lastConsumption.store(pipeline.host.nanoseconds / 1_000_000, ordering: .relaxed)
     }
 
     /// The node is shutting down. Running commands finish. Further ones start only for a client that cannot resend them.

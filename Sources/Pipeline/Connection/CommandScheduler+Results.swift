@@ -66,6 +66,7 @@ extension CommandScheduler {
         case .executed(let number, let outcome, let range):
             let pending = replies[number]
             if let watched = pending.watched { return replies.finish(number, conversation.watches(watched, outcome)) }
+            if pending.consumes { noteConsumption() }
             if pending.pop != nil { pending.popped = outcome.answers[range].first }
             let reply = pending.reading?(outcome.answers[range], time: outcome.time) ?? .ok
             let (questions, messages) = (

@@ -149,6 +149,16 @@ package final class CommandScheduler {
     private func start(
         _ transaction: Transaction, _ session: SessionStamp?, _ reading: Conversation.Reading, _ isMuted: Bool
     ) -> Bool {
+        let consumes = transaction.traits.contains(.consumes)
+        if consumes, presence == .open, pipeline.work.isStopping { return false }
+        func beginCommand(isExclusive: Bool, _ pop: TypedCommand?) -> Int {
+            let number = begin(reading, isMuted, isExclusive: isExclusive)
+            if consumes {
+                (replies[number].consumes, replies[number].pop) = (true, pop)
+                noteConsumption()
+            }
+            return number
+        }
         // A numbered pop returns its result again, and a muted one is meant to discard it.
         let pop = transaction.pop.flatMap {
             session == nil && !isMuted && conversation.lastCommand != "exec" ? $0 : nil
@@ -165,7 +175,7 @@ package final class CommandScheduler {
             let isExclusive = !reading.questions.isEmpty || transaction.traits.contains(.script)
             guard replies.running == 0 || !isExclusive else { return false }
             queue.append(
-                transaction, session: session, number: begin(reading, isMuted, isExclusive: isExclusive, pop: pop))
+                transaction, session: session, number: beginCommand(isExclusive: isExclusive, pop))
             return true
         }
         guard replies.running == 0 else { return false }
@@ -174,7 +184,7 @@ package final class CommandScheduler {
             return true
         }
         blocked = (call, replies.nextNumber)
-        charge(transaction.payloadBytes, to: begin(reading, isMuted, pop: pop))
+        charge(transaction.payloadBytes, to: beginCommand(isExclusive: true, pop))
         advanceBlocked(.timer)
         return true
     }
@@ -188,12 +198,10 @@ package final class CommandScheduler {
     }
 
     /// Returns the command's number.
-    private func begin(
-        _ reading: Conversation.Reading?, _ isMuted: Bool, isExclusive: Bool = true, pop: TypedCommand? = nil
-    ) -> Int {
+    private func begin(_ reading: Conversation.Reading?, _ isMuted: Bool, isExclusive: Bool = true) -> Int {
         let pending = PendingReply(version: conversation.version, isMuted: isMuted)
         pending.command = (conversation.lastCommand, PendingReply.Words(words), decodedAt)
-        (pending.reading, pending.pop, self.isExclusive) = (reading, pop, isExclusive)
+        (pending.reading, self.isExclusive) = (reading, isExclusive)
         pending.onlyReads = startsRead
         replies.append(pending)
         return replies.nextNumber - 1

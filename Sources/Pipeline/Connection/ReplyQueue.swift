@@ -34,6 +34,7 @@ package final class PendingReply {
     var reading: Conversation.Reading?
     /// The command has no effect but its reply.
     var onlyReads: Bool = false
+    var consumes: Bool = false
     var watched: Transaction?
     /// Set if its elements are requeued when the reply cannot be written.
     var pop: TypedCommand?

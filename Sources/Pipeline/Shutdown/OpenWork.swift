@@ -12,6 +12,8 @@ package final class OpenWork: Sendable {
 
     package enum Admission: UInt8, AtomicRepresentable, Sendable {
         case all
+        /// Redis clients start no command that may consume data, such as a pop or a script.
+        case nonConsuming
         /// The node's own pops and requeues arrive as forwarded requests too.
         case forwarded
         case none
@@ -21,17 +23,20 @@ package final class OpenWork: Sendable {
     private let leaderWrites: Atomic<Int> = Atomic(0)
     private let clients: Atomic<Int> = Atomic(0)
     private let admission: Atomic<Admission> = Atomic(.all)
+    /// When a consuming command last started or finished, in monotonic milliseconds. 0 if none has.
+    let lastConsumption: Atomic<UInt64> = Atomic(0)
 
     package init() {}
 
     package var isStopping: Bool { admission.load(ordering: .relaxed) != .all }
+    package var admitsClients: Bool { admits(isForwarded: false) }
 
     func admit(_ admitted: Admission) { admission.store(admitted, ordering: .sequentiallyConsistent) }
 
     @inline(__always)
     func admits(isForwarded: @autoclosure () -> Bool) -> Bool {
         switch admission.load(ordering: .relaxed) {
-        case .all: true
+        case .all, .nonConsuming: true
         case .forwarded: isForwarded()
         case .none: false
         }

@@ -1,9 +1,12 @@
+internal import Synchronization
+
 /// Decides the steps of a graceful stop. The replica runs until the end.
 ///
-///     draining ──Redis connections and requeues ended──> finishing ──all requests answered──> exit
+///     grace ──no recent pop──> draining ──connections and requeues ended──> finishing ──all answered──> exit
 ///
-/// While draining, the node accepts only forwarded requests. While finishing, it accepts none. A leader transfers
-/// leadership as soon as no write depends on it.
+/// A worker may store a popped job again with its next command, as Sidekiq's scheduler and Celery do. The grace period
+/// therefore stops only consuming commands. While draining, the node accepts only forwarded requests, and a leader
+/// transfers leadership as soon as no write depends on it. While finishing, it accepts no request.
 package struct Shutdown: Sendable {
     package enum Step: Sendable, Equatable {
         /// Stop the Redis listener, and call `CommandScheduler.stop` for each connection.
@@ -16,11 +19,14 @@ package struct Shutdown: Sendable {
 
     /// All times are in milliseconds. `advance` must be called at this interval.
     package static let pollInterval: UInt64 = 5
+    private static let grace: UInt64 = 1_000
     private static let transferInterval: UInt64 = 500
     /// If all nodes stop together, they keep their quorum for each other's pops.
     private static let redisLinger: UInt64 = 300
     /// The latest time of each step. The last is below the 10 s after which Docker sends SIGKILL.
-    package static let deadlines: (transfer: UInt64, close: UInt64, exit: UInt64) = (2_000, 5_000, 7_000)
+    package static let deadlines: (drain: UInt64, transfer: UInt64, close: UInt64, exit: UInt64) = (
+        2_000, 3_000, 5_000, 7_000
+    )
 
     private let work: OpenWork
     private let linger: UInt64
@@ -35,6 +41,12 @@ package struct Shutdown: Sendable {
     package mutating func advance(now: UInt64, isLeader: Bool) -> Step? {
         guard let elapsed = start.map({ now - $0 }) else {
             start = now
+            work.admit(.nonConsuming)
+            return nil
+        }
+        if work.admitsClients {
+            let last = work.lastConsumption.load(ordering: .relaxed)
+            guard last == 0 || now >= last + Self.grace || elapsed >= Self.deadlines.drain else { return nil }
             work.admit(.forwarded)
             return .drainConnections
         }

@@ -42,7 +42,7 @@ extension World {
         let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
         let isProxy = chance(70)
         guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random),
-            let frontEnd = frontEnd(of: node), !frontEnd.pipeline.work.isStopping
+            let frontEnd = frontEnd(of: node), frontEnd.pipeline.work.admitsClients
         else { return }
         let connection = SimulatedConnection(redis.connections.count, frontEnd, isProxy: isProxy, seed: random.next())
         note(node, "accepts Redis connection \(connection.number) in \(isProxy ? "proxy" : "cluster") mode")

@@ -17,7 +17,7 @@ struct AuthorizedCall: Sendable {
     func begin() throws(KvError) {
         // A client can delay its request, so the permission that it had at the headers may be gone.
         try access.require(rule.permission, for: name, of: principal, from: address)
-        if rule.work == .leaderWrite, work.isStopping { throw .stopping }
+        if rule.work == .leaderWrite, !work.admitsClients { throw .stopping }
         rule.work.map(work.begin)
     }
 

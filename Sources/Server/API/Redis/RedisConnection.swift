@@ -75,7 +75,7 @@ final class RedisConnection: ChannelDuplexHandler {
             loginDeadline = loop.assumeIsolated().scheduleTask(in: .seconds(AuthLimits.loginSeconds), requireLogin)
         }
         context.fireChannelActive()
-        if service.pipeline.work.isStopping { channel.close(promise: nil) }
+        if !service.pipeline.work.admitsClients { channel.close(promise: nil) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {
