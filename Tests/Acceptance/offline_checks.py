@@ -26,7 +26,8 @@ def require_owner(directory, after):
 @check(["rocksdb"])
 def offline_paths_refuse_urls(engine):
     with Cluster(engine) as cluster:
-        for command in ("cert create-ca --certs-dir", "backup create --from node --out", "snapshot save --from node --out",
+        for command in ("cert create-ca --certs-dir", "backup create --from node --out",
+                        "snapshot save --from node --out",
                         "snapshot convert --from node --engine lmdb --to", "snapshot restore --out new --from",
                         "snapshot verify", "group recover --db"):
             done = subprocess.run(

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from checks import check
-from harness import MIXED, Cluster, free_ports, require, wait_for
+from harness import MIXED, Cluster, free_ports, wait_for
 from lost_rows import delete_key
 from redis_blocking_checks import block, blocked_count
 from redis_checks import Line

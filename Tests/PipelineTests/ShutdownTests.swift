@@ -17,7 +17,7 @@ import Testing
         #expect(try node.request(KvRequest(id: 1, .get(key: [1]))) == [.failed(.stopping)])
         #expect(shutdown.advance(now: 2_010, isLeader: true) == .transferLeadership)
         for client in clients where client.scheduler.isFinished { client.close() }
-        #expect([2_015, 2_020].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .exit(isComplete: true)])
+        #expect([2_015, 2_020].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .stop(isComplete: true)])
     }
 
     @Test func aWorkerCanStoreThePoppedJobButTakesNoOther() throws {
@@ -43,7 +43,7 @@ import Testing
         #expect(
             steps == [
                 1: .drainConnections, 3_000: .transferLeadership, 5_000: .closeConnections,
-                7_000: .exit(isComplete: false),
+                7_000: .stop(isComplete: false),
             ])
     }
 }

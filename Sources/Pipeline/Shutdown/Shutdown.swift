@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// Decides the steps of a graceful stop. The replica runs until the end.
 ///
-///     grace ──no recent pop──> draining ──connections and requeues ended──> finishing ──all answered──> exit
+///     grace ──no recent pop──> draining ──connections and requeues ended──> finishing ──all answered──> stop
 ///
 /// A worker may store a popped job again with its next command, as Sidekiq's scheduler and Celery do. The grace period
 /// therefore stops only consuming commands. While draining, the node accepts only forwarded requests, and a leader
@@ -14,7 +14,7 @@ package struct Shutdown: Sendable {
         case transferLeadership
         /// Close the remaining Redis connections, which requeues their undelivered elements.
         case closeConnections
-        case exit(isComplete: Bool)
+        case stop(isComplete: Bool)
     }
 
     /// All times are in milliseconds. `advance` must be called at this interval.
@@ -24,7 +24,7 @@ package struct Shutdown: Sendable {
     /// If all nodes stop together, they keep their quorum for each other's pops.
     private static let redisLinger: UInt64 = 300
     /// The latest time of each step. The last is below the 10 s after which Docker sends SIGKILL.
-    package static let deadlines: (drain: UInt64, transfer: UInt64, close: UInt64, exit: UInt64) = (
+    package static let deadlines: (drain: UInt64, transfer: UInt64, close: UInt64, stop: UInt64) = (
         2_000, 3_000, 5_000, 7_000
     )
 
@@ -51,8 +51,8 @@ package struct Shutdown: Sendable {
             return .drainConnections
         }
         let hasWrites = work.count(.leaderWrite) > 0
-        if isFinishing, !hasWrites, work.count(.request) == 0 { return .exit(isComplete: true) }
-        if elapsed >= Self.deadlines.exit { return .exit(isComplete: false) }
+        if isFinishing, !hasWrites, work.count(.request) == 0 { return .stop(isComplete: true) }
+        if elapsed >= Self.deadlines.stop { return .stop(isComplete: false) }
         if isLeader, elapsed >= nextTransfer, !hasWrites || elapsed >= Self.deadlines.transfer {
             nextTransfer = elapsed + Self.transferInterval
             return .transferLeadership

@@ -15,7 +15,7 @@ extension Node {
             case .drainConnections: redis?.drain()
             case .transferLeadership: host?.handOver()
             case .closeConnections: redis?.stop()
-            case .exit(let isComplete):
+            case .stop(let isComplete):
                 if !isComplete { log.warning("stopping with unfinished requests; their outcome is unknown") }
                 let deadline = max(closeTime, .now + .milliseconds(500))
                 await grpc.flush(until: deadline)

@@ -23,7 +23,7 @@ extension World {
                 try serve(connection: connection.number)
             }
         case .closeConnections: for connection in open { connection.close(discardingInput: true) }
-        case .exit(let isComplete):
+        case .stop(let isComplete):
             if isComplete {
                 report.redis[.stops] += 1
                 try checkIsIdle(node)
