@@ -94,12 +94,13 @@ def repair_of_damage_that_a_read_finds(engine):
 def lost_hash_field_shows_in_every_comparison(engine):
     with filled_cluster(engine, resp=["--resp-proxy"]) as cluster:
         node = cluster.group(100)[1]
-        redis.Redis("127.0.0.1", node.resp_port).hset("h", mapping={"kept": 1, "lost-field": 2})
+        redis.Redis("127.0.0.1", node.resp_port).hset("h", mapping={"kept": 1, "lost": "lost-value"})
         cluster.wait_replicas_agree(100)
         node.kill(signal.SIGTERM)
         with closing(sqlite3.connect(Path(node.directory, "engine", "engine.db"))) as database, database:
             for (table,) in database.execute("SELECT name FROM sqlite_master WHERE name GLOB 'f[0-9]*'").fetchall():
-                database.execute(f"DELETE FROM {table} WHERE instr(k, ?)", [b"lost-field"])
+                database.execute(f"DELETE FROM {table} WHERE hex(k) LIKE '08%' AND instr(v, ?)", [b"lost-value"])
+            require(database.total_changes == 1, "the field was not deleted")
         offline = cluster.json("snapshot", "inspect", node.directory)["groups"][0]["shards"][0]["contents"]
         node.start()
         wait_for("equal log indexes", lambda: len({row["lastApplied"] for row in cluster.status(100)}) == 1)
