@@ -133,7 +133,8 @@ def fencing_redirects_clients_of_a_force_aborted_target(engine):
         # The fence redirects clients for up to 100 ms after the freeze.
         time.sleep(0.5)
         with Line(target.resp_port) as line:
-            for words in (["GET", "k"], ["SET", "k", "v"], ["BRPOP", "k", "1"], ["EVAL", "return redis.call('GET', KEYS[1])", "1", "k"]):
+            for words in (["GET", "k"], ["SET", "k", "v"], ["BRPOP", "k", "1"],
+                          ["EVAL", "return redis.call('GET', KEYS[1])", "1", "k"]):
                 reply = line.ask(*words)
                 require(re.fullmatch(rb"-MOVED \d+ 127.0.0.1:%d" % source.resp_port, reply), f"{words}: {reply}")
 

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from checks import check
-from harness import MIXED, Cluster, free_ports, wait_for
+from harness import MIXED, Cluster, free_ports, require, wait_for
 from lost_rows import delete_key
 from redis_blocking_checks import block, blocked_count
 from redis_checks import Line
@@ -110,6 +110,33 @@ def pops_of_clients_that_gave_up_are_requeued(engine):
         wait_for_reply(cluster.leader(100), "SORT q", array(*map(str, range(15))))
 
 
+@check(["mixed"], waits=True)
+def requeue_works_over_tls_and_after_revocation(engine):
+    with one_group(engine, secure=True).up() as cluster:
+        for user in ("admin", "worker"):
+            cluster.run("user", "add", user, "--role", "admin", "--no-password")
+        cluster.run("auth", "enable")
+        leader = cluster.leader(100)
+        followers = [node for node in cluster.group(100) if node is not leader]
+        admin, *lines = (
+            Line(node.resp_port, 60, cluster.tls_context(user))
+            for node, user in [(leader, "admin"), *[(leader, "worker"), (followers[0], "admin")] * 5]
+        )
+        equal([line.ask("RPUSH", "q", "job") for line in lines][-1], b":10")
+        for node in followers:
+            node.signal(signal.SIGSTOP)
+        for line in lines:
+            line.send("BRPOP", "q", 1)
+            disconnect(line)
+        cluster.cli("user", "remove", "worker")
+        time.sleep(2)
+        for node in followers:
+            node.signal(signal.SIGCONT)
+        cluster.ready()
+        followers[0].kill(signal.SIGTERM)
+        wait_for("the requeues", lambda: equal(admin.ask("LLEN", "q"), b":10") is None, 30)
+
+
 @check(["rocksdb"])
 def closed_connections_finish_writes_and_take_no_job(engine):
     with one_group(engine, replicas=1).up() as cluster:
@@ -117,6 +144,13 @@ def closed_connections_finish_writes_and_take_no_job(engine):
         with socket.create_connection(("127.0.0.1", node.resp_port)) as sender:
             sender.sendall(b"PUBLISH news x\r\nRPUSH jobs x\r\n" * 10)
         wait_for_reply(node, "LLEN jobs", b":10")
+
+        for _ in range(5):
+            with Line(node.resp_port) as line:
+                line.send("BLPOP", "jobs", 0)
+                line.socket.shutdown(socket.SHUT_WR)
+                reply = line.answer()
+                require(reply == array("jobs", "x") or reply[:9] == b"-TRYAGAIN", f"after a half-close: {reply}")
 
         line = block(node, "BLPOP q 0")
         line.socket.sendall(Line.encode(["ECHO", b"x" * (1 << 20)]) * 30)

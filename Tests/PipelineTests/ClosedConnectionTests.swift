@@ -40,13 +40,37 @@ import Testing
         #expect(try other.run("LRANGE a 0 -1") == ["2 3"])
     }
 
-    @Test(arguments: [(0, 999, "1", "2 3"), (50, 0, "TRYAGAIN", "1 2 3"), (0, 1_000, "TRYAGAIN", "1 2 3")])
+    @Test(arguments: [(0, 999, "1", "2 3"), (500, 500, "TRYAGAIN", "1 2 3"), (0, 1_000, "TRYAGAIN", "1 2 3")])
     func onlyAPromptHalfCloseGetsItsElement(silence: Int, delay: Int, reply: String, rest: String) throws {
         client.send("BLPOP a 0")
         client.scheduler.closeInput(silentMilliseconds: UInt64(silence))
         node.nanoseconds += UInt64(delay) * 1_000_000
         #expect(try client.run().map { $0.contains(reply) } == [true])
         #expect(try other.run("LRANGE a 0 -1") == [rest])
+    }
+
+    @Test(arguments: [("BLPOP a 0", 0), ("LPOP a", 50)]) func aResetAfterTheFirstByteRequeues(pop: String, silence: Int)
+        throws
+    {
+        client.resetsOnProbe = true
+        client.send(pop)
+        client.scheduler.closeInput(silentMilliseconds: UInt64(silence))
+        #expect(try client.run() == [] && other.run("LRANGE a 0 -1") == ["1 2 3"])
+    }
+
+    @Test func popsThatNobodyWaitsForTrimAList() throws {
+        client.send("RPUSH a 4|LPOP a|PUBLISH ch m|RPUSH a 5|LPOP a")
+        client.close(after: 0)
+        try node.settle()
+        #expect(try other.run("LRANGE a 0 -1") == ["3 4 5"])
+    }
+
+    @Test func aPopWithAnUnknownOutcomeIsReported() throws {
+        node.proposalError = KvError(.outcomeUnknown, "no quorum")
+        client.send("LPOP a")
+        client.close()
+        try node.settle()
+        #expect(node.losses == ["no quorum"] && node.pipeline.requeuer.counts.failed == 1)
     }
 
     @Test func aReplyBehindUnreadOutputIsRequeued() throws {

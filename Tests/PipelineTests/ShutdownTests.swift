@@ -9,7 +9,7 @@ import Testing
         try clients[0].block("RPUSH a job|BLPOP b 0")
         clients[1].send("BLPOP a 0|SET d 1")
         clients[2].send("SET c 1")
-        var shutdown = Shutdown(node.pipeline.work, servesRedis: false)
+        var shutdown = Shutdown(node.pipeline.work, hasRedisPeers: false)
         #expect([2_000, 2_001].map { shutdown.advance(now: $0, isLeader: true) } == [nil, .drainConnections])
         for client in clients { client.scheduler.stop() }
         #expect(shutdown.advance(now: 2_005, isLeader: true) == nil)
@@ -25,7 +25,7 @@ import Testing
         let (worker, blocked) = (TestConnection(node), TestConnection(node, id: 2))
         try blocked.block("BLPOP b 0")
         #expect(try worker.run("RPUSH a x y|EVAL LPOP,a 1 a") == ["2", "x"])
-        var shutdown = Shutdown(node.pipeline.work, servesRedis: true)
+        var shutdown = Shutdown(node.pipeline.work, hasRedisPeers: true)
         #expect([1_000, 1_999].map { shutdown.advance(now: $0, isLeader: true) } == [nil, nil])
         #expect(
             try worker.run("RPUSH b x|EVAL LPOP,a 1 a") == ["1"] && blocked.run() == [] && blocked.scheduler.isFinished)
@@ -37,7 +37,7 @@ import Testing
         let work = OpenWork()
         work.begin(.leaderWrite)
         work.begin(.client)
-        var shutdown = Shutdown(work, servesRedis: true)
+        var shutdown = Shutdown(work, hasRedisPeers: true)
         var steps: [UInt64: Shutdown.Step] = [:]
         for now in UInt64(0)...7_000 { steps[now] = shutdown.advance(now: now, isLeader: now < 3_100) }
         #expect(

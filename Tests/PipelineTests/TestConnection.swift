@@ -10,6 +10,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     var replies: [String] = []
     var timer: (milliseconds: UInt64, fire: () -> Void)?
     var (isHalfFull, isFull, chargedBytes) = (false, false, 0)
+    var resetsOnProbe = false
     var isWritable = true
     var publications = 0
     private let node: TestNode
@@ -50,8 +51,9 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
         }
     }
 
-    func close(discardingInput: Bool = false) {
+    func close(discardingInput: Bool = false, after milliseconds: UInt64 = 100) {
         isOpen = false
+        if !discardingInput { scheduler.closeInput(silentMilliseconds: milliseconds) }
         scheduler.close(discardingInput: discardingInput)
         work()
     }
@@ -68,6 +70,13 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
                 replies.append(text)
             } else {
                 replies.append(reply.flattened.joined(separator: " "))
+            }
+        }
+        if scheduler.beginProbe() != nil {
+            node.tasks.append { [self] in
+                if resetsOnProbe { return close() }
+                scheduler.endProbe()
+                work()
             }
         }
         scheduler.startRound()

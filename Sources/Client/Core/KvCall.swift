@@ -413,7 +413,8 @@ extension KvCall {
     /// The request of one attempt. The stream assigns its ID.
     package func request(_ ask: Ask, _ body: KvRequest.Body) -> KvRequest {
         var request: KvRequest = KvRequest(id: 0, config: ask.config, cluster: ask.cluster, body: body)
-        request.onBehalfOf = onBehalfOf
+        // The forwarding node has authorized the write, and needs its result even if the user is revoked meanwhile.
+        request.onBehalfOf = mayHaveRun && resolutionDeadline != nil ? nil : onBehalfOf
         request.followerRead = ask.isFollowerRead
         return request
     }

@@ -25,6 +25,9 @@ extension Channel {
         return memory?[5] ?? 0 > 0 || (try? syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 > 0
     }
 
+    /// A reset also empties the send queue, so check this after `hasUnacknowledgedBytes`.
+    package var isReset: Bool { socketOption { $0.getTCPInfo() }.map { Int($0.tcpi_state) == TCP_CLOSE } ?? true }
+
     /// The time between the peer's last data and its last segment, even if this process was paused meanwhile.
     package var silentMilliseconds: UInt64 {
         guard let info = socketOption({ $0.getTCPInfo() }) else { return 0 }

@@ -73,8 +73,13 @@ package final class Requeuer: Sendable {
     private func finish(_ write: Transaction, failure: String?, _ pipeline: RequestPipeline) {
         state.withLock { state in
             state.bytes -= Self.cost(write)
-            if failure == nil { state.counts.requeued += 1 } else { state.counts.failed += 1 }
+            if failure == nil { state.counts.requeued += 1 }
         }
-        if let failure { pipeline.host.reportLoss(from: write.key, because: failure) }
+        if let failure { reportLoss(from: write.key, because: failure, pipeline) }
+    }
+
+    func reportLoss(from key: [UInt8], because reason: String, _ pipeline: RequestPipeline) {
+        state.withLock { $0.counts.failed += 1 }
+        pipeline.host.reportLoss(from: key, because: reason)
     }
 }

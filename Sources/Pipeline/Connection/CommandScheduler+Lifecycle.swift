@@ -4,23 +4,22 @@ internal import Synchronization
 
 /// Opens and closes the connection, and decides whether a reply can still reach the client.
 ///
-///     open ──EOF──> halfClosed ──silence or delay──> gone ──> closed ──last write finished──> released
+///     open ──EOF──> halfClosed ──pop reply──> probing ──acknowledged──> reading
+///                       └──blocked, or delayed──> gone        any state ──> closed ──last write──> released
 ///
-/// TCP does not tell a half-close from a client that has given up. A wrong guess of `gone` costs an error reply, but no
-/// element.
+/// EOF does not tell a half-close from a close. So the first byte of a pop's reply goes out alone: a closed socket resets
+/// the connection, and the element is still here. A TCP proxy would acknowledge that byte, so a long wait counts too.
 extension CommandScheduler {
     enum Presence: Comparable {
-        case open
-        /// The client has closed its side, and probably still reads.
-        case halfClosed
+        case open, halfClosed, probing, reading
         /// Replies are still written, except for popped elements.
         case gone
         case closed
     }
 
-    /// A client that means to read its replies closes its side right after its last command.
-    private static let halfCloseMillisecondsMax: UInt64 = 50
-    /// A half-closed client that gets no reply for this long counts as gone.
+    /// A client that closes this soon after its last command has not waited for the reply.
+    private static let promptMillisecondsMax: UInt64 = 50
+    /// After EOF, a client that has had no reply for this long has given up.
     private static let replyNanosecondsMax: UInt64 = 1_000_000_000
     static let abandonedPop: RESPValue = .error(
         "TRYAGAIN the pop was cancelled, because the client closed its side; keep the connection open for the reply")
@@ -33,19 +32,21 @@ extension CommandScheduler {
 
     // MARK: - Replies
 
-    package var hasReply: Bool { if case .some = replies.first?.reply { true } else { false } }
+    package var hasReply: Bool { if case .some = replies.first?.reply { presence != .probing } else { false } }
+
+    /// A non-blocking pop that nobody waits for is a plain write, for example to trim a list.
+    func isUndoable(_ pop: TypedCommand?) -> Bool { pop.map { $0.spec.mayBlock || !hasClosedPromptly } ?? false }
 
     /// The next reply, which the caller must write.
     ///
     /// - Parameter isWritable: if false, popped elements stay here, from where they can still be requeued.
     package func nextReply(isWritable: @autoclosure () -> Bool) -> PendingReply? {
-        guard replies.first?.pop == nil || presence >= .gone || isWritable(), let pending = replies.popFinished() else {
-            return nil
-        }
-        guard presence != .open else { return pending }
-        let now = pipeline.host.nanoseconds
-        if now - exchange(&progressAt, with: now) >= Self.replyNanosecondsMax { enter(.gone) }
-        if presence >= .gone, let result = pending.popped, let writes = pending.pop?.requeueWrites(for: result),
+        guard hasReply, let pending = replies.first else { return nil }
+        if presence != .open { noteProgress() }
+        if presence < .gone, isUndoable(pending.pop), presence == .halfClosed || !isWritable() { return nil }
+        replies.removeFirst()
+        if presence >= .gone, isUndoable(pending.pop), let result = pending.popped,
+            let writes = pending.pop?.requeueWrites(for: result),
             !writes.isEmpty
         {
             undelivered += writes.reversed()
@@ -57,6 +58,25 @@ extension CommandScheduler {
         }
         return pending
     }
+
+    private func noteProgress() {
+        let now = pipeline.host.nanoseconds
+        guard now - exchange(&progressAt, with: now) >= Self.replyNanosecondsMax, presence != .reading else { return }
+        hasClosedPromptly = false
+        enter(.gone)
+    }
+
+    /// Call it after `nextReply` has returned `nil`. The caller writes the byte, and calls `endProbe` once the client has
+    /// acknowledged it.
+    package func beginProbe() -> UInt8? {
+        guard presence == .halfClosed, let pending = replies.first, let reply = pending.reply else { return nil }
+        var encoded: [UInt8] = []
+        reply.encode(to: &encoded, version: pending.version)
+        (presence, pending.isFirstByteWritten) = (.probing, true)
+        return encoded.first
+    }
+
+    package func endProbe() { enter(.reading) }
 
     // MARK: - Closing
 
@@ -82,12 +102,21 @@ extension CommandScheduler {
     ///
     /// - Parameter silentMilliseconds: the time between its last command and the close.
     package func closeInput(silentMilliseconds: UInt64) {
-        enter(isWaitingForElement || silentMilliseconds >= Self.halfCloseMillisecondsMax ? .gone : .halfClosed)
+        guard presence == .open else { return }
+        let now = pipeline.host.nanoseconds
+        progressAt = now - min(now / 1_000_000, silentMilliseconds) * 1_000_000
+        hasClosedPromptly = silentMilliseconds < Self.promptMillisecondsMax
+        enter(isWaitingForElement ? .gone : .halfClosed)
     }
 
     /// No reply can be written any more. From now on, call only `drain`.
+    ///
+    /// - Parameter discardingInput: the node has closed the connection. Otherwise `closeInput` must precede.
     package func close(discardingInput: Bool) {
-        if discardingInput { end(with: nil) }
+        if discardingInput {
+            hasClosedPromptly = false
+            end(with: nil)
+        }
         enter(.closed)
         conversation.subscriptions.removeAll()
         updateSubscriptions()
@@ -95,12 +124,12 @@ extension CommandScheduler {
 
     private func enter(_ next: Presence) {
         guard next > presence else { return }
-        (presence, progressAt) = (next, pipeline.host.nanoseconds)
+        presence = next
         // As in Redis, the commands behind an abandoned blocking command never run.
         if next >= .gone, blocked != nil { end(with: nil) }
         advanceBlocked(.cancel)
         guard next >= .gone else { return }
-        let removed = queue.removeWaiting { replies[$0].pop != nil || next == .closed && replies[$0].onlyReads }
+        let removed = queue.removeWaiting { isUndoable(replies[$0].pop) || next == .closed && replies[$0].onlyReads }
         for number in removed { replies.finish(number, Self.abandonedPop) }
     }
 

@@ -38,7 +38,8 @@ extension CommandScheduler {
 
     /// Returns false if the user may no longer read the channel.
     private func push(_ publication: Publication, for topic: Topic) -> Bool {
-        guard !isEnding, presence != .closed, conversation.subscriptions.topics.contains(topic) else { return true }
+        guard !isEnding, presence != .probing, presence != .closed, conversation.subscriptions.topics.contains(topic)
+        else { return true }
         conversation.login.update(pipeline.host.authorizer)
         guard conversation.login.rights?.canRead(publication.channel) == true else { return false }
         publication.message(for: topic).encode(to: &pushes.encoded, version: conversation.version)
@@ -79,6 +80,9 @@ extension CommandScheduler {
         case .failed(let number, let slot, let error):
             // The write may still execute, after any later command.
             if error.code == .outcomeUnknown { isEnding = true }
+            if error.code == .outcomeUnknown, let pop = replies[number].pop {
+                pipeline.requeuer.reportLoss(from: pop.key, because: error.message, pipeline)
+            }
             guard presence != .closed else {
                 // Each further command would wait for the same outage.
                 if error.code.isTransient, error.code != .wrongGroup { discardUnstarted() }

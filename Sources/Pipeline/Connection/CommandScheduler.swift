@@ -42,9 +42,10 @@ package final class CommandScheduler {
     private var startsRead: Bool = false
     private var decodedAt: UInt64 = 0
     var presence: Presence = .open
+    var hasClosedPromptly: Bool = false
     /// The node is shutting down.
     package internal(set) var isStopping: Bool = false
-    /// When the client closed its side, or last got a reply after that, in `PipelineHost.nanoseconds`.
+    /// After EOF, the time of the last command or reply, in `PipelineHost.nanoseconds`.
     var progressAt: UInt64 = 0
     /// The requeue writes of undelivered pops, in reverse order.
     var undelivered: [Transaction] = []
@@ -163,7 +164,7 @@ package final class CommandScheduler {
         let pop = transaction.pop.flatMap {
             session == nil && !isMuted && conversation.lastCommand != "exec" ? $0 : nil
         }
-        if let pop, presence >= .gone {
+        if let pop, presence >= .gone, isUndoable(pop) {
             if pop.spec.mayBlock { end(with: Self.abandonedPop) } else { add(Self.abandonedPop, false) }
             return true
         }

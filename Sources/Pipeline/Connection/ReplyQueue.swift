@@ -31,6 +31,7 @@ package final class PendingReply {
     package var bytes: Int = 0
     /// `nil` if the reply was known at once.
     package var command: (name: String, words: Words, start: UInt64)?
+    package internal(set) var isFirstByteWritten: Bool = false
     var reading: Conversation.Reading?
     /// The command has no effect but its reply.
     var onlyReads: Bool = false
@@ -79,9 +80,8 @@ package struct ReplyQueue {
     var onlyReads: Bool { pending.allSatisfy { $0.onlyReads || $0.reply != nil } }
     var first: PendingReply? { pending.first }
 
-    mutating func popFinished() -> PendingReply? {
-        guard let first = pending.first, case .some = first.reply else { return nil }
-        (firstNumber, immediateBytes) = (firstNumber + 1, immediateBytes - first.immediateBytes)
-        return pending.removeFirst()
+    mutating func removeFirst() {
+        firstNumber += 1
+        immediateBytes -= pending.removeFirst().immediateBytes
     }
 }

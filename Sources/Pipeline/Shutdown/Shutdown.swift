@@ -21,8 +21,8 @@ package struct Shutdown: Sendable {
     package static let pollInterval: UInt64 = 5
     private static let grace: UInt64 = 1_000
     private static let transferInterval: UInt64 = 500
-    /// If all nodes stop together, they keep their quorum for each other's pops.
-    private static let redisLinger: UInt64 = 300
+    /// If all nodes stop together, they keep their quorum for each other's grace periods.
+    private static let redisLinger: UInt64 = grace + 400
     /// The latest time of each step. The last is below the 10 s after which Docker sends SIGKILL.
     package static let deadlines: (drain: UInt64, transfer: UInt64, close: UInt64, stop: UInt64) = (
         2_000, 3_000, 5_000, 7_000
@@ -34,8 +34,8 @@ package struct Shutdown: Sendable {
     private var nextTransfer: UInt64 = 0
     private var (hasClosed, isFinishing): (Bool, Bool) = (false, false)
 
-    package init(_ work: OpenWork, servesRedis: Bool) {
-        (self.work, linger) = (work, servesRedis ? Self.redisLinger : 0)
+    package init(_ work: OpenWork, hasRedisPeers: Bool) {
+        (self.work, linger) = (work, hasRedisPeers ? Self.redisLinger : 0)
     }
 
     package mutating func advance(now: UInt64, isLeader: Bool) -> Step? {

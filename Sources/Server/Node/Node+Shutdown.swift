@@ -7,7 +7,7 @@ internal import RaftLog
 extension Node {
     /// Performs the steps of a `Shutdown`, and waits until clients have their responses. `stop` follows.
     func drain(_ grpc: GRPCListener, _ http: HTTPListener?, redis: RedisListener?) async {
-        var shutdown = Shutdown(work, servesRedis: redis != nil)
+        var shutdown = Shutdown(work, hasRedisPeers: redis != nil && !fellows.isEmpty)
         let closeTime = ContinuousClock.now + .milliseconds(Shutdown.deadlines.close)
         repeat {
             switch shutdown.advance(now: HostClock.monotonic(), isLeader: host?.status.role == .leader) {

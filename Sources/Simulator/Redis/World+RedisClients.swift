@@ -95,9 +95,11 @@ extension World {
         guard connection.state == .open else { return }
         note(at: "r\(connection.number)", onlyInput ? "closes its side" : "vanishes")
         report.redis[.closes] += 1
-        guard onlyInput else { return connection.close(discardingInput: chance(20)) }
+        if !onlyInput, chance(20) { return connection.close(discardingInput: true) }
+        // Every client has waited, so none means to discard an element.
+        connection.scheduler.closeInput(silentMilliseconds: pick([50, 50, 3_000]))
+        guard onlyInput else { return connection.close(discardingInput: false) }
         connection.state = .inputClosed
-        connection.scheduler.closeInput(silentMilliseconds: pick([0, 3_000]))
         try serve(connection: connection.number)
     }
 
@@ -114,6 +116,12 @@ extension World {
             if pending.isMuted { continue }
             guard !connection.outstanding.isEmpty else { try violate("connection \(number) gets an extra reply") }
             if let id = connection.outstanding.removeFirst() { try check(reply, to: id, on: connection) }
+        }
+        if scheduler.beginProbe() != nil {
+            after(delay(10), on: connection.host.index) { world in
+                if world.chance(50) { scheduler.endProbe() } else { connection.close(discardingInput: false) }
+                try world.serve(connection: number)
+            }
         }
         guard scheduler.isFinished else { return scheduler.startRound() }
         for case let id? in exchange(&connection.outstanding, with: []) { try redis.history.refused(id) }

@@ -7,7 +7,7 @@ extension World {
         guard !isHealed, faults < options.faultsMax, let work = nodes[node].frontEnd?.pipeline.work, !work.isStopping
         else { return }
         note(node, "begins a graceful stop")
-        try advance(Shutdown(work, servesRedis: true), on: node)
+        try advance(Shutdown(work, hasRedisPeers: true), on: node)
     }
 
     private mutating func advance(_ previous: Shutdown, on node: Int) throws {

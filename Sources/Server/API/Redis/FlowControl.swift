@@ -68,6 +68,15 @@ final class FlowControl {
         if !exchange(&isProbing, with: true) { resume(after: .milliseconds(5)) { self.isProbing = false } }
     }
 
+    /// Polls until the client has acknowledged all output, or has reset the connection.
+    func awaitProbe(after delay: TimeAmount) {
+        resume(after: delay) { [self] in
+            guard channel.isActive else { return }
+            guard channel.hasUnacknowledgedBytes || channel.isReset else { return scheduler.endProbe() }
+            awaitProbe(after: min(delay * 2, .milliseconds(50)))
+        }
+    }
+
     /// Call it at the end of each turn.
     func update() {
         charge()

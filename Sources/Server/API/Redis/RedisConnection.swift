@@ -81,6 +81,7 @@ final class RedisConnection: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         isOpen = false
         service.meters.clients.end(id)
+        if !isEvicted { scheduler.closeInput(silentMilliseconds: inputAgeMilliseconds) }
         scheduler.close(discardingInput: isEvicted)
         flow.stop()
         loginDeadline.take()?.cancel()
@@ -110,8 +111,8 @@ final class RedisConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
             // The kernel counts a TLS close alert as data.
-            let silence = UInt64(clamping: (NIODeadline.now() - lastInput).nanoseconds / 1_000_000)
-            scheduler.closeInput(silentMilliseconds: identity == .plaintext ? channel.silentMilliseconds : silence)
+            scheduler.closeInput(
+                silentMilliseconds: identity == .plaintext ? channel.silentMilliseconds : inputAgeMilliseconds)
             work(context)
         } else if event is ChannelShouldQuiesceEvent {
             scheduler.stop()
@@ -123,6 +124,10 @@ final class RedisConnection: ChannelDuplexHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         if channel.isWritable { work(context) }
         context.fireChannelWritabilityChanged()
+    }
+
+    private var inputAgeMilliseconds: UInt64 {
+        UInt64(clamping: (NIODeadline.now() - lastInput).nanoseconds / 1_000_000)
     }
 
     /// Requires that the TLS handshake is complete.
@@ -204,7 +209,14 @@ final class RedisConnection: ChannelDuplexHandler {
             }
             (run.count, charged) = (run.count + 1, charged + pending.bytes)
             if reply.isRedirection { service.meters.redirects.add() }
+            let start = bytes.count
             if !pending.isMuted { reply.encode(to: &bytes, version: pending.version) }
+            if pending.isFirstByteWritten { bytes.remove(at: start) }
+        }
+        if let byte = scheduler.beginProbe() {
+            bytes.append(byte)
+            channel.limitUnacknowledgedTime()
+            flow.awaitProbe(after: .microseconds(200))
         }
         recordRun()
         return (bytes, charged)
