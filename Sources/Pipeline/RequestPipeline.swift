@@ -124,7 +124,9 @@ package final class RequestPipeline: Sendable {
 
     private func start(_ operation: Request.Operation, _ forwards: Bool, _ sink: CallbackSink) {
         var submission = newSubmission()
-        process(Request(operation, forwards: forwards, id: 0, sink: sink), in: &submission)
+        let request = Request(operation, forwards: forwards, id: 0, sink: sink)
+        request.isClientPop = request.single?.pop != nil
+        process(request, in: &submission)
         submit(&submission)
     }
 }

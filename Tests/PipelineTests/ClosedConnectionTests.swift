@@ -58,6 +58,16 @@ import Testing
         #expect(try client.run() == [] && other.run("LRANGE a 0 -1") == ["1 2 3"])
     }
 
+    @Test(arguments: ["LPOP a", "BLPOP a 0"]) func aPopGetsASessionDespiteAStaleMap(pop: String) throws {
+        node.adopt(owner: 8, number: 2)
+        client.send(pop)
+        try node.step()
+        #expect(node.forwarded.map(\.request.needsOutcome) == [true])
+        #expect(try client.run().map { $0.hasSuffix("1") } == [true])
+        node.isLeader = false
+        #expect(try client.run(pop) == ["notLeader"])
+    }
+
     @Test func popsThatNobodyWaitsForTrimAList() throws {
         client.send("RPUSH a 4|LPOP a|PUBLISH ch m|RPUSH a 5|LPOP a")
         client.close(after: 0)

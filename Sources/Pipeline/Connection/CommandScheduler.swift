@@ -234,11 +234,10 @@ package final class CommandScheduler {
         let isWatch = isExclusive && replies.count > 0 && replies[replies.nextNumber - 1].watched != nil
         var submission = pipeline.newSubmission()
         queue.startRound(in: topology) { index, next in
-            // In cluster mode too, the leader forwards pops to itself, because they need a session.
-            let forwards = next.forwards || next.session == nil && next.batch.hasPop && pipeline.leads(next.batch.first)
             let request = Request(
-                .execute(next.batch), session: next.session, forwards: forwards, id: UInt64(index), sink: mailbox)
+                .execute(next.batch), session: next.session, forwards: next.forwards, id: UInt64(index), sink: mailbox)
             (request.ignoresBackpressure, request.isFollowerRead) = (isWatch, allowsFollowerReads)
+            request.isClientPop = !request.isRead && next.session == nil && next.batch.hasPop
             return pipeline.process(request, in: &submission)
         }
         pipeline.submit(&submission)

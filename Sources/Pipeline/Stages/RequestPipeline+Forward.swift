@@ -41,7 +41,7 @@ extension RequestPipeline {
         let (caller, principal) = (request.caller, request.caller.principal)
         forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : host.authorizer.forwardedName(of: principal)
         forwarded.timeout = caller.remainingTime
-        forwarded.needsOutcome = caller === requeuer.caller || request.session == nil && request.batch?.hasPop == true
+        forwarded.needsOutcome = caller === requeuer.caller || request.isClientPop
         forwarded.isAbandoned = { caller.isGone }
         host.forward(forwarded, done: done)
     }

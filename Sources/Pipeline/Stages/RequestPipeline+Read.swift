@@ -13,6 +13,8 @@ extension RequestPipeline {
     private enum Evaluation {
         case response(KvResponse.Result)
         case executed(CommandOutcome)
+        /// This group serves the key of a client's pop.
+        case owned
     }
 
     /// If it throws, the request has no response yet.
@@ -21,6 +23,7 @@ extension RequestPipeline {
         switch try evaluate(request, reader, mayWait: request.mayWait) {
         case .success(.response(let result))?: reply(to: request, result)
         case .success(.executed(let outcome))?: reply(to: request, executed: outcome)
+        case .success(.owned)?: forward(request)
         case .failure(let refusal)?: reroute(request, after: refusal)
         case nil:
             // Only the leader can advance log time.
@@ -49,6 +52,8 @@ extension RequestPipeline {
             }
         }
         switch request.operation {
+        case .execute(let batch) where request.isClientPop:
+            return try reader.record(of: batch.first.key, shardCount: shardCount).map { _ in .owned }
         case .execute(let batch):
             switch try reader.read(batch, shardCount: shardCount, mayWait: mayWait, clock: { group?.time }) {
             case .needsNewerLogTime: return nil

@@ -22,6 +22,7 @@ extension RequestPipeline {
         if request.isFollowerRead {
             request.isFollowerRead = request.isRead && supports(.followerReads) && group?.isLeader == false
         }
+        if request.isClientPop, let batch = request.batch, leads(batch.first) { request.routing = .remote }
         guard request.routing == .localFirst, group == nil || !request.isSlotlessScript else { return }
         // The forwarder's session lets a popped element survive a change of leader, so even a leader forwards pops.
         let needsSession: Bool =
@@ -53,7 +54,8 @@ extension RequestPipeline {
             reroute(request, after: refusal)
         } else if request.isFollowerRead {
             submission.followerReads.append(request)
-        } else if request.isRead {
+        } else if request.isRead || request.isClientPop && routes.map != nil {
+            // The map may be stale, so a read decides between forwarding a pop and redirecting it.
             submission.reads.append(request)
         } else {
             return propose(request, to: group, in: &submission)
