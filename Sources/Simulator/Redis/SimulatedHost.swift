@@ -21,8 +21,9 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
         AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
     /// gRPC requests without a response.
     var openRequests: Int = 0
-    /// A session has expired before the outcome of a pop or requeue was known. Simulated sessions last only seconds.
-    var hasOutlivedSession: Bool = false
+    /// The outcome of a pop or requeue is unknown for one of two accepted reasons: its session, which lasts only seconds
+    /// here, has expired, or the node had no shard map and could not give it one.
+    var hasLackedSession: Bool = false
     /// Scripts for which this replica reports another result than the others.
     var divergentScripts: [LogIndex] = []
     var fence: Fence?
@@ -77,7 +78,7 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
                 if request.needsOutcome, case .failed(let error) = result,
                     error.message.hasPrefix("the session expired")
                 {
-                    self.hasOutlivedSession = true
+                    self.hasLackedSession = true
                 }
                 done(result)
             }
@@ -85,7 +86,7 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
     }
 
     func reportLoss(from key: [UInt8], because reason: String) {
-        if !hasOutlivedSession { emit { world, _ in try world.violate("a requeue fails: \(reason)") } }
+        if !hasLackedSession { emit { world, _ in try world.violate("a requeue fails: \(reason)") } }
     }
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool {
@@ -129,7 +130,12 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
         _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void
     ) {
         for (index, entry) in entries.enumerated() {
-            let waiter = WorldNode.Waiter.proposal { _, result in
+            let waiter = WorldNode.Waiter.proposal { [hasMap = node.map != nil] _, result in
+                if !hasMap, case .failure(let error) = result, error.code == .outcomeUnknown,
+                    case .execute(let batch, nil)? = try? GroupCommand(encoded: entry), batch.hasPop
+                {
+                    self.hasLackedSession = true
+                }
                 done(
                     index,
                     result.flatMap {

@@ -50,7 +50,7 @@ extension World {
 
     /// Does nothing while a requeue is running.
     func checkElements(on node: Int) throws {
-        guard let frontEnd = nodes[node].frontEnd, !frontEnd.host.hasOutlivedSession else { return }
+        guard let frontEnd = nodes[node].frontEnd, !frontEnd.host.hasLackedSession else { return }
         let connections = redis.connections.filter { $0.host === frontEnd.host }
         guard frontEnd.pipeline.work.count(.client) == connections.count(where: { !$0.isReleased }) else { return }
         for (id, number) in redis.history.unsettledPops
