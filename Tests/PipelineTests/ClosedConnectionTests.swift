@@ -68,6 +68,12 @@ import Testing
         #expect(try client.run(pop) == ["notLeader"])
     }
 
+    @Test func aCommandBehindACancelledPopStarts() throws {
+        client.send("GET d|LPOP a|EVAL LLEN,a 1 a")
+        client.scheduler.closeInput(silentMilliseconds: 1_000)
+        #expect(try client.run().map { $0.prefix(8) } == ["nil", "TRYAGAIN", "3"])
+    }
+
     @Test func popsThatNobodyWaitsForTrimAList() throws {
         client.send("RPUSH a 4|LPOP a|PUBLISH ch m|RPUSH a 5|LPOP a")
         client.close(after: 0)

@@ -64,6 +64,8 @@ extension CommandScheduler {
         guard now - exchange(&progressAt, with: now) >= Self.replyNanosecondsMax, presence != .reading else { return }
         hasClosedPromptly = false
         enter(.gone)
+        // A command may have waited only for the cancelled pops.
+        mailbox?.wake()
     }
 
     /// Call it after `nextReply` has returned `nil`. The caller writes the byte, and calls `endProbe` once the client has

@@ -26,7 +26,7 @@ package final class Mailbox: ResponseSink {
     private let hasOverflowed: Atomic<Bool> = Atomic(false)
     private let caller: Caller
     let budget: any ReplyBudget
-    private let wake: @Sendable () -> Void
+    let wake: @Sendable () -> Void
 
     /// - Parameter wake: schedules a call of `CommandScheduler.receive` on the event loop.
     package init(_ caller: Caller, _ budget: any ReplyBudget, wake: @escaping @Sendable () -> Void) {
