@@ -24,6 +24,12 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case largeResults
     /// A script is acknowledged after a quorum has applied it with the same result.
     case scriptConfirmation
+    /// Apply charges all of a command's work to its transaction's budget.
+    case requestBudgets
+    /// Apply validates a script at the time of its run, so a key that expires meanwhile is no conflict.
+    case scriptTimes
+    /// An entry states how many bytes it may write, and apply refuses it beyond that.
+    case writeAllowances
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -31,7 +37,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
-        case .largeResults, .scriptConfirmation: .v4
+        case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         }
     }
 
@@ -52,6 +58,9 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .keySamples: "key sampling"
         case .largeResults: "keeping large results"
         case .scriptConfirmation: "confirming a script's result"
+        case .requestBudgets: "a request budget"
+        case .scriptTimes: "a script's own time"
+        case .writeAllowances: "a write allowance"
         }
     }
 }
