@@ -64,7 +64,12 @@ final class FlowControl {
 
     func closeIfFinished() {
         guard scheduler.isFinished, unflushedBytes == 0, channel.isActive else { return }
-        guard scheduler.isStopping, channel.hasUnacknowledgedBytes else { return channel.close(promise: nil) }
+        guard scheduler.isStopping else { return channel.close(promise: nil) }
+        guard channel.hasUnacknowledgedBytes else {
+            // With unread input, a close alone would send a reset in place of the end of the stream.
+            channel.close(mode: .output, promise: nil)
+            return channel.close(promise: nil)
+        }
         if !exchange(&isProbing, with: true) { resume(after: .milliseconds(5)) { self.isProbing = false } }
     }
 
