@@ -21,6 +21,7 @@ public final class NodeLoop: Sendable {
     let families: FamilyTable
     let clock = Lane()
     let writer = Lane()
+    let writerClock: ThreadClock = ThreadClock()
     let reader = Lane()
     let readerPool: ReaderPool?
     let herald = Lane()
@@ -64,7 +65,10 @@ public final class NodeLoop: Sendable {
         chores = Chores(engine, families, spareFamilies: spareFamilies)
         do throws(EngineError) {
             try start("raft") { [self] in keepTime() }
-            try start("writer") { [writer] in writer.run() }
+            try start("writer") { [writer, writerClock] in
+                writerClock.attach()
+                writer.run()
+            }
             try start("reader") { [reader] in reader.run() }
             try start("herald") { [herald] in herald.run() }
             try start("chores") { [chores] in chores.run() }

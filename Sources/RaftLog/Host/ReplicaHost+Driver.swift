@@ -64,7 +64,7 @@ extension ReplicaHost: HostedGroup {
         let isTick = now >= driving.nextTick
         if isTick {
             driving.tick(
-                work: engine.workDone &+ loop.writes(unheardBy: layout.gid),
+                work: engine.workDone &+ loop.writes(unheardBy: layout.gid) &+ loop.writerClock.steps,
                 isFull: loop.isOutOfRoom.load(ordering: .relaxed), now: now)
         } else if waitsOnly {
             // Most of what many connections bring, each for itself.
