@@ -22,4 +22,10 @@ extension ResponseSink {
 /// What a door hands requests to, whatever protocol brought them. Every request is answered exactly once, in any order.
 package protocol KvHandler: Sendable {
     func handle(_ requests: [KvRequest], reply: any ResponseSink)
+    /// No other node could serve its pending requests, so a client gains nothing by resending them.
+    var isLeader: Bool { get }
+}
+
+extension KvHandler {
+    package var isLeader: Bool { false }
 }

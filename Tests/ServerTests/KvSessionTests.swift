@@ -21,6 +21,14 @@ private struct Echo: KvHandler {
     }
 }
 
+/// Responds when the test tells it to.
+private final class SlowLeader: KvHandler {
+    let isLeader = true
+    let sink = Mutex<(any ResponseSink)?>(nil)
+
+    func handle(_ requests: [KvRequest], reply: any ResponseSink) { sink.withLock { $0 = reply } }
+}
+
 /// The limits are for a test that hangs: the time also passes while other tests keep the pool's threads.
 @Suite struct KvSessionTests {
     private func serving(
@@ -37,6 +45,26 @@ private struct Echo: KvHandler {
         } catch {
             await listener.stop()
             throw error
+        }
+    }
+
+    @Test(.timeLimit(.minutes(20)))
+    func aLeaderSendsEmptyFramesWhileABatchRuns() async throws {
+        let leader = SlowLeader()
+        try await serving(leader) { kv in
+            let counts = try await kv.session(options: .flotilla()) { writer in
+                var frame = Flotilla_V1_SessionRequest()
+                frame.requests = [KvRequest(id: 1, config: 1, body: .batch([1], nil)).wire]
+                try await writer.write(frame)
+            } onResponse: { response in
+                var counts: [Int] = []
+                for try await frame in response.messages {
+                    counts.append(frame.responses.count)
+                    if counts.count >= 2 { leader.sink.withLock { $0.take() }?.send(KvResponse(id: 1, .value(nil))) }
+                }
+                return counts
+            }
+            #expect(counts.starts(with: [0, 0]) && counts.last == 1)
         }
     }
 

@@ -7,6 +7,8 @@ extension RequestPipeline: KvHandler {
     /// Decoded commands take far more memory than their encoding, so a frame's batches are limited too.
     private static let batchBytesPerFrameMax: Int = 4 << 20
 
+    package var isLeader: Bool { group?.isLeader ?? false }
+
     package func handle(_ requests: [KvRequest], reply sink: any ResponseSink) {
         var submission = newSubmission()
         let cluster: UInt64 = ShardMap.mark(ofCluster: host.clusterID)

@@ -30,6 +30,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
         /// While the session isn't read on, the client may fill the window that it was promised.
         var window: MemoryLease?
         var isHeld = false
+        var hasKeepaliveTimer: Bool = false
+        var isKeepaliveDue: Bool = false
         var bell: StreamBell?
         /// Room for the answers that are being written.
         var room: [KvResponse] = []
@@ -53,6 +55,8 @@ final class KvStream: StreamSpeaker, ResponseSink {
     /// Answers in one message, unless a single one is longer.
     private static let messageBytesMax = 1 << 20
     private static let step = 1 << 16
+    /// Well below the 1.5 s of silence after which a client resends its requests.
+    private static let keepaliveInterval: Duration = .milliseconds(300)
 
     private let handler: any KvHandler
     private let account: StreamAccount
@@ -82,14 +86,32 @@ final class KvStream: StreamSpeaker, ResponseSink {
             throw RPCError(code: .invalidArgument, message: "the frame of requests can't be read: \(error)")
         }
         let lease = account.takeMessage()
-        state.withLock { state in
+        // Only Flotilla's own client sends batches, so no other client has to expect an empty frame.
+        let hasBatch = frame.requests.contains { if case .batch = $0.body { true } else { false } }
+        let startsTimer = state.withLock { state in
             state.owed += frame.count
             state.serving += lease?.bytes ?? 0
+            return hasBatch && !exchange(&state.hasKeepaliveTimer, with: true)
         }
+        if startsTimer { Task { await sendKeepalives() } }
         let reply: any ResponseSink = lease.map { CountedFrame(stream: self, lease: $0) } ?? self
         if !frame.unknown.isEmpty { reply.send(frame.unknown.map(KvService.unknownOperation)) }
         guard !frame.requests.isEmpty else { return }
         handler.handle(frame.requests, reply: reply)
+    }
+
+    /// While requests are pending on a leader, sends empty frames, so that the client does not repeat a slow request.
+    private func sendKeepalives() async {
+        while (try? await Task.sleep(for: Self.keepaliveInterval)) != nil {
+            let isLeader = handler.isLeader
+            let bell = state.withLock { state in
+                state.hasKeepaliveTimer = state.owed > 0
+                state.isKeepaliveDue = state.hasKeepaliveTimer && isLeader
+                return state.hasKeepaliveTimer ? state.bell : nil
+            }
+            guard let bell else { return }
+            bell.ring()
+        }
     }
 
     /// What is owed is still sent.
@@ -143,15 +165,16 @@ final class KvStream: StreamSpeaker, ResponseSink {
 
     func speak(into message: inout ByteWriter) -> Bool {
         var (answers, bytes) = ([KvResponse](), 0)
-        state.withLock { state in
+        let isKeepaliveDue = state.withLock { state in
             if !state.answers.isEmpty { swap(&answers, &state.room) }
             while let next = state.answers.first, answers.isEmpty || bytes < Self.messageBytesMax {
                 bytes += next.payloadBytes
                 answers.append(next)
                 state.answers.removeFirst()
             }
+            return exchange(&state.isKeepaliveDue, with: false)
         }
-        guard !answers.isEmpty else { return false }
+        guard !answers.isEmpty else { return isKeepaliveDue }
         KvFrames.append(answers, to: &message)
         change { state in
             state.owed -= answers.count
