@@ -22,6 +22,9 @@ package final class Rights: Sendable {
 
     package var grants: Set<Grant> { roles.reduce(into: []) { $0.formUnion($1.grants) } }
 
+    /// It may neither write a key nor publish.
+    package var isReadOnly: Bool { !isAdmin && roles.allSatisfy { $0.writable.prefixes.isEmpty } }
+
     package func has(_ permission: Permission) -> Bool {
         switch permission {
         case .anyone, .authenticated: true
@@ -75,7 +78,7 @@ struct RoleRights: Sendable {
 
 struct PrefixSet: Sendable {
     /// Sorted, and none starts with another. Only the last one that is not above a key can therefore match it.
-    private var prefixes: [[UInt8]] = []
+    private(set) var prefixes: [[UInt8]] = []
 
     init(_ all: [[UInt8]]) {
         for prefix in all.sorted(by: { $0.lexicographicallyPrecedes($1) }) {

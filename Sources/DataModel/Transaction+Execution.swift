@@ -19,23 +19,28 @@ extension Transaction {
     /// Executes a valid transaction. Throws the errors of `source`, or a `CommandRefusal`.
     ///
     /// - Parameter version: the version that written keys get.
-    public func execute(on source: any RowSource, version: UInt64, isLogged: Bool) throws -> Execution {
+    public func execute(
+        on source: any RowSource, version: UInt64, isLogged: Bool, interruption: RequestBudget.Interruption? = nil
+    ) throws -> Execution {
         let isBuffered: Bool = isLogged || !traits.isDisjoint(with: [.prefix, .typed])
-        var rows: RowView = RowView(source, version: version, isBuffered: isBuffered, isLogged: isLogged)
+        let budget = RequestBudget(isLogged: isLogged, interruption: interruption)
+        var rows = RowView(source, version: version, isBuffered: isBuffered, budget)
+        rows.scriptTime = scriptTime
         if isLogged || traits.contains(.prefix) { _ = try rows.now() }
         var results: [CommandResult] = []
         let succeeded: Bool = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
+        if rows.revivesKey { throw CommandRefusal.scriptConflict }
         let changed: [(key: [UInt8], value: [UInt8]?)] = succeeded && isLogged ? try rows.finishElements() : []
         return Execution(
             outcome: CommandOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys,
             rows: changed,
-            nextExpiry: rows.nextExpiry, cost: rows.cost + rows.elementWork)
+            nextExpiry: rows.nextExpiry, cost: budget.cost)
     }
 
-    private func guardsHold(on rows: inout RowView) throws -> Bool {
+    func guardsHold(on rows: inout RowView) throws -> Bool {
         for precondition in guards {
             let record: KeyRecord? = try rows.record(precondition.key)
-            guard rows.cost <= Limits.transactionBytesMax else { throw CommandRefusal.tooLarge }
+            try rows.budget.checkRecords()
             guard precondition.condition.holds(of: record) else { return false }
         }
         return true
@@ -54,8 +59,7 @@ extension Transaction {
             }
             results.append(result)
             if limitsResults { resultBytes += result.payloadBytes }
-            guard rows.cost + resultBytes <= Limits.transactionBytesMax, resultBytes <= Limits.transactionAnswersMax
-            else { throw CommandRefusal.tooLarge }
+            try rows.budget.checkRecords(resultBytes: resultBytes)
             if isAllOrNothing, !result.succeeded, !command.traits.contains(.neverAborts) { return false }
         }
         return true

@@ -17,6 +17,9 @@ package protocol PipelineHost: AnyObject, Sendable {
 
     /// Runs the request's `KvCall`.
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void)
+    /// Runs a computation on so many bytes apart from Raft and the event loop.
+    func offload(bytes: Int, _ body: @escaping @Sendable () -> Void)
+    func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void)
     /// Reports that popped elements could not be requeued.
     func reportLoss(from key: [UInt8], because reason: String)
 }
@@ -62,8 +65,8 @@ package protocol GroupReplica: AnyObject, Sendable {
     /// The local state, which may be stale.
     func snapshot() throws(EngineError) -> any ReadSnapshot
 
-    /// Runs `body` later, apart from Raft and the event loop, one at a time. Returns false if it cannot.
-    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool
+    /// Runs `body` later, apart from Raft and the event loop, one at a time per lane. Returns false if it cannot.
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool
     /// The message may be lost.
     func send(_ message: WaitMessage, to node: String)
     /// Records metrics. Without an error, the first `executed` transactions of the request count.

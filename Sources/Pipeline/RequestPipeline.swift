@@ -34,7 +34,8 @@ package final class RequestPipeline: Sendable {
     package let work: OpenWork
     package let requeuer: Requeuer = Requeuer()
     let logClock: LogClock = LogClock()
-    let scripts: ScriptQueue = ScriptQueue()
+    let scripts: ScriptQueue = ScriptQueue(.writing)
+    let readingScripts: ScriptQueue = ScriptQueue(.reading)
     let writeGate: WriteGate = WriteGate()
     /// With `Limits.transactionAnswersMax`, it bounds the results of writes in flight to 576 MiB.
     let largeResults: AnswerGate = AnswerGate()
@@ -89,13 +90,7 @@ package final class RequestPipeline: Sendable {
         guard !submission.writes.isEmpty || !submission.reads.isEmpty else { return }
         let entries = exchange(&submission.entries, with: [])
         let (writes, reads) = (exchange(&submission.writes, with: []), exchange(&submission.reads, with: []))
-        guard writeGate.isClosed, !entries.isEmpty else {
-            return group.submit(entries, for: writes, reads: reads, to: self)
-        }
-        if !reads.isEmpty { group.submit([], for: [], reads: reads, to: self) }
-        let bytes = entries.reduce(0) { $0 + $1.count }
-        if writeGate.pass(bytes: bytes, { group.submit(entries, for: writes, reads: [], to: self) }) { return }
-        for request in writes { reroute(request, after: .overloaded) }
+        group.submit(entries, for: writes, reads: reads, to: self)
     }
 
     // MARK: - Single requests

@@ -2,6 +2,7 @@ internal import Bytes
 internal import FlotillaCLua
 package import FlotillaDataModel
 package import FlotillaRESP
+internal import Glibc
 internal import Keyspace
 
 /// Runs scripts in a sandbox, one at a time. Only one thread may use it.
@@ -35,17 +36,30 @@ package final class LuaInterpreter: ScriptInterpreter {
         }
     }
 
+    package func checkLimits() throws {
+        guard let lua else { return }
+        let status = flotilla_lua_violation(flotilla_lua_state(lua))
+        if status != FLOTILLA_LUA_RETURNED { throw Self.refusal(status) }
+    }
+
+    package var cpuMilliseconds: UInt64 {
+        var time = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        return UInt64(time.tv_sec * 1_000 + time.tv_nsec / 1_000_000)
+    }
+
     /// Calls the sandbox's entry point, which stays at the bottom of the stack.
     private func enter(_ pushArguments: (LuaStack) -> Void) throws -> Reply {
         if lua == nil { try open() }
         let stack: LuaStack = LuaStack(state: flotilla_lua_state(lua))
         lua_settop(stack.state, 1)
         lua_pushvalue(stack.state, 1)
+        flotilla_lua_begin(lua)
         pushArguments(stack)
         let status: flotilla_lua_status = flotilla_lua_call(lua, lua_gettop(stack.state) - 2)
         guard status == FLOTILLA_LUA_RETURNED || status == FLOTILLA_LUA_RAISED else {
             close()
-            throw failure.take() ?? CommandRefusal(message: "the script exceeded the limit of \(Self.limit(status))")
+            throw failure.take() ?? Self.refusal(status)
         }
         defer { if lua_gc(stack.state, LUA_GCCOUNT, 0) > Self.idleKibibytesMax { close() } }
         guard status == FLOTILLA_LUA_RETURNED else {
@@ -53,6 +67,10 @@ package final class LuaInterpreter: ScriptInterpreter {
         }
         var bytes: Int = 0
         return try stack.reply(version: version, bytes: &bytes)
+    }
+
+    private static func refusal(_ status: flotilla_lua_status) -> CommandRefusal {
+        CommandRefusal(message: "the script exceeded the limit of \(limit(status))")
     }
 
     private static func limit(_ status: flotilla_lua_status) -> String {

@@ -9,6 +9,9 @@ internal import Keyspace
 struct LuaStack {
     let state: OpaquePointer?
 
+    /// Lua hashes only some bytes of a long string, so pushing many similar ones takes quadratic time.
+    private var isWithinLimits: Bool { flotilla_lua_violation(state) == FLOTILLA_LUA_RETURNED }
+
     func pop() { lua_settop(state, -2) }
 
     func push(_ bytes: [UInt8]) {
@@ -17,7 +20,7 @@ struct LuaStack {
 
     func push<Item>(list items: [Item], _ pushItem: (Item) -> Void) {
         lua_createtable(state, Int32(items.count), 0)
-        for (index, item) in items.enumerated() {
+        for (index, item) in items.enumerated() where isWithinLimits {
             pushItem(item)
             lua_rawseti(state, -2, Int32(index + 1))
         }
@@ -35,9 +38,10 @@ struct LuaStack {
         lua_checkstack(state, 8)
         func push(table values: [RESPValue]) {
             lua_createtable(state, 0, Int32(values.count / 2))
-            for (index, value) in values.enumerated() {
-                self.push(value, version: version)
-                if index % 2 == 1 { lua_rawset(state, -3) }
+            for index in stride(from: 1, to: values.count, by: 2) where isWithinLimits {
+                self.push(values[index - 1], version: version)
+                self.push(values[index], version: version)
+                lua_rawset(state, -3)
             }
         }
         switch reply.shaped(for: version) {
@@ -52,7 +56,8 @@ struct LuaStack {
             self.push(list: values) { self.push($0, version: version) }
         case .map(let values): self.push(field: "map") { push(table: values) }
         case .set(let values): self.push(field: "set") { push(table: values.flatMap { [$0, .boolean(true)] }) }
-        case .null, .nullArray, .push: if version < 3 { lua_pushboolean(state, 0) } else { lua_pushnil(state) }
+        case .null, .nullArray, .push, .encoded:
+            if version < 3 { lua_pushboolean(state, 0) } else { lua_pushnil(state) }
         }
     }
 

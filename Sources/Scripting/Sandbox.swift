@@ -43,7 +43,7 @@ let sandboxSource: String = #"""
 
     -- cjson allocates outside Lua's limit, so its input is measured first.
     local json_bytes_max = 8 * 2^20
-    local encode, decode = uninterruptible(cjson.encode), uninterruptible(cjson.decode)
+    local encode, decode = uninterruptible(cjson.encode), limited_decoder(cjson.decode)
     cjson.encode_keep_buffer(false)
 
     local function measure(value, size, depth)

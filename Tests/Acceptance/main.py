@@ -19,6 +19,7 @@ import compatibility_checks  # noqa: F401
 import config_checks  # noqa: F401
 import consistency_checks  # noqa: F401
 import damage_checks  # noqa: F401
+import costly_requests  # noqa: F401
 import dashboard_checks  # noqa: F401
 import deployment_checks  # noqa: F401
 import docs_checks  # noqa: F401

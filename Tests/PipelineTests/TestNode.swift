@@ -12,15 +12,14 @@ import RaftLog
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
 /// A `RequestPipeline` over one state machine. Nothing happens until the test calls `step` or `settle`.
-final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
+final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked Sendable {
     var nanoseconds: UInt64 = 1_000_000_000
-    let wallTime: UInt64 = 1_000_000
+    var wallTime: UInt64 = 1_000_000
     var authorizer = Authorizer(
         AuthPolicy(), isConfirmed: true, listener: .init(requiresTLS: false, allowsAnonymous: true))
     let clusterID = [UInt8](repeating: 1, count: 16)
     let layout: GroupLayout
     let address = "here"
-    let time: GroupTime? = nil
     let mayThrottle = false
     var (isLeader, isShortOfSpace, canRunScripts) = (true, false, true)
     var knownVersion: ClusterVersion
@@ -33,7 +32,10 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
     var proposalError: KvError?
 
     private(set) var logged: [CommandBatch] = []
-    private(set) var followerReads = 0
+    private(set) var (reads, followerReads, scriptRuns, offloads) = (0, 0, 0, 0)
+    var duringScript: () throws -> Void = {}
+    /// The time between a proposal and its log stamp.
+    var commitMilliseconds: UInt64 = 0
     var forwarded: [(request: ForwardedRequest, done: (KvResponse.Result) -> Void)] = []
     var sent: [(message: WaitMessage, node: String)] = []
     var tasks: [() throws -> Void] = []
@@ -84,6 +86,11 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
         try apply(GroupCommand.write(key: bytes(key), .put(value: bytes(value)), nil).proposal)
     }
 
+    func advance(milliseconds: UInt64) {
+        wallTime += milliseconds
+        nanoseconds += milliseconds * 1_000_000
+    }
+
     /// Runs the tasks that are queued now.
     func step() throws { for task in exchange(&tasks, with: []) { try task() } }
 
@@ -116,6 +123,9 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
 
     // MARK: - The pipeline's environment
 
+    var time: GroupTime? {
+        GroupTime(stamp: wallTime, earliest: wallTime, latest: wallTime, process: 1, monotonic: wallTime)
+    }
     var appliedIndex: LogIndex { storage.applied.position.index }
 
     func confirmScripts(after index: LogIndex, done: @escaping @Sendable (Bool) -> Void) { done(confirmsScripts) }
@@ -146,6 +156,7 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
     }
 
     private func evaluate(_ read: Request) {
+        reads += 1
         tasks.append { [self] in try pipeline.read(read, GroupReader(layout, in: snapshot())) }
     }
 
@@ -156,13 +167,34 @@ final class TestNode: PipelineHost, GroupReplica, @unchecked Sendable {
             tasks.append { [self] in
                 if let error = isLeader ? proposalError : notLeader() { return done(index, .failure(error)) }
                 if case .execute(let batch, _) = try GroupCommand(encoded: entry) { logged.append(batch) }
+                advance(milliseconds: commitMilliseconds)
                 done(index, .success(try apply(entry)))
             }
         }
     }
 
-    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
-        if canRunScripts { tasks.append { body(SimpleScripts()) } }
+    func offload(bytes: Int, _ body: @escaping @Sendable () -> Void) {
+        offloads += 1
+        tasks.append(body)
+    }
+
+    func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
+        tasks += [{ self.advance(milliseconds: milliseconds) }, body]
+    }
+
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
+        if canRunScripts { tasks.append { body(self) } }
         return canRunScripts
+    }
+
+    var cpuMilliseconds: UInt64 { wallTime }
+
+    func check(_ source: [UInt8]) -> Reply? { nil }
+    func checkLimits() {}
+
+    func run(_ call: ScriptCall, host: @escaping ScriptInterpreter.Host) throws -> Reply {
+        scriptRuns += 1
+        try duringScript()
+        return try SimpleScripts().run(call, host: host)
     }
 }

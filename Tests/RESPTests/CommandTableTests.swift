@@ -43,9 +43,10 @@ import Testing
         #expect(Transaction([TypedCommand(spec, [[1]])]).versionError(at: .v3) == nil)
         let newer = TypedCommand(spec, [[1], bytes("FAST")])
         let script = ScriptCall(source: [], keys: [[1]], arguments: [], keyPrefix: [], isReadOnly: false)
-        let effects = try ScriptRecorder.resolve(Transaction([script]), on: BufferedRows(over: nil, time: 1)) {
-            try $1.execute([newer], revealsExpiry: false)[0].reply
-        }
+        let recorder = ScriptRecorder(BufferedRows(over: nil, time: 1))
+        let effects = try recorder.run(Transaction([script])) { _ in
+            try recorder.execute([newer], revealsExpiry: false)[0].reply
+        }.effects
         for transaction in [Transaction([GetString([1]), newer]), effects] {
             #expect(transaction.versionError(at: .v3) == .needsFinalize("the option FAST", version: .v4, active: .v3))
             #expect(transaction.versionError(at: .v4) == nil)

@@ -166,6 +166,10 @@ def group_log(version):
         # A native transaction with a large result, and its retry.
         read = (20, 17, 1, origin, session(), 0, 0, 2, "large", 1, "x" * 2000, 0, 0, "large", 0)
         log += [read, read]
+        # Timed script effects in a transaction whose key has just expired: one revives it, and one deletes it.
+        ran_at = now()
+        log.append((20, 17, 0, 0, 0, 1, "lease", 1, "x", 0, 2, 50))
+        log.extend((20, 17, 0, 0, 0, 2, "lease", 36, ran_at, "\0", 0, "lease", *step) for step in [(6, 0, 0), (2, 0)])
     return log + [(9,)] * 20
 
 

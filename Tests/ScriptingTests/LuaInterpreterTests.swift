@@ -17,12 +17,12 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
             let call = ScriptCall(
                 source: Array(source.utf8), keys: [[0x6b]], arguments: [[0, 0xff]],
                 keyPrefix: RedisDatabase.standalone[0].prefix, isReadOnly: isReadOnly)
-            let effects = try ScriptRecorder.resolve(Transaction([call]), on: BufferedRows(over: rows, time: rows.now))
-            {
-                let session = ScriptSession($0, $1, rights: rights, reportedTime: rows.now, seed: 1)
+            let recorder = ScriptRecorder(BufferedRows(over: rows, time: rows.now), interruption: lua.checkLimits)
+            let run = try recorder.run(Transaction([call])) {
+                let session = ScriptSession($0, recorder, rights: rights, reportedTime: rows.now, seed: 1)
                 return try session.finish(try lua.run($0, host: session.execute))
             }
-            let execution = try effects.execute(on: rows, version: 1, isLogged: true)
+            let execution = try run.effects.execute(on: rows, version: 1, isLogged: true)
             rows.store(execution.keys, execution.rows)
             return execution.outcome.answers[0].reply
         }
@@ -79,6 +79,24 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
     @Test(arguments: ["'set', 'k', 1", "'copy', 'k', 'other'", "'sort', 'k', 'store', 'other'", "'publish', 'c', 1"])
     func aReadOnlyScriptCannotWrite(command: String) throws {
         #expect(error(try run("return redis.call(\(command))", isReadOnly: true)[0]).contains("read-only"))
+    }
+
+    /// The strings differ only in bytes that Lua does not hash.
+    @Test(arguments: ["return #ARGV", "return #redis.call('lrange')", "return #cjson.decode(ARGV[1])"])
+    func theCPULimitHoldsForCollidingStrings(source: String) {
+        let items = (0..<60_000).map { Array(("-\(10_000 + $0)".map { "\($0)---" }.joined() + "-").utf8) }
+            .map { $0 + repeatElement(0x2d, count: 124 - $0.count) }
+        let json = Array("[\"".utf8) + items.joined(separator: Array("\",\"".utf8)) + Array("\"]".utf8)
+        let call = ScriptCall(
+            source: Array(source.utf8), keys: [], arguments: source == "return #ARGV" ? items : [json], keyPrefix: [],
+            isReadOnly: false)
+        let lua = LuaInterpreter()
+        let start = lua.cpuMilliseconds
+        let refusal = #expect(throws: CommandRefusal.self) {
+            try lua.run(call) { _ in .array(items.map { .bytes($0) }) }
+        }
+        // The limit and this bound use the same CPU clock, so the machine's speed and load do not matter.
+        #expect(refusal?.message.contains("CPU time") == true && lua.cpuMilliseconds - start < 4_000)
     }
 
     @Test func aFullCacheKeepsTheScriptsInUse() {

@@ -133,11 +133,10 @@ extension MachineBench where Machine == GroupMachine {
         let bench = try MachineBench.finalized()
         try bench.reply("hset h a 1")
         let call = ScriptCall(source: [], keys: [bytes("h")], arguments: [], keyPrefix: [], isReadOnly: false)
-        let effects = try ScriptRecorder.resolve(
-            Transaction([call]), on: bench.reader.speculativeRows(of: 0, at: nil).get()
-        ) {
-            try $1.execute([typed("hset h b 1"), typed("hget h a")], revealsExpiry: false)[1].reply
-        }.commands[0]
+        let recorder = ScriptRecorder(try bench.reader.speculativeRows(of: 0, at: nil).get())
+        let effects = try recorder.run(Transaction([call])) { _ in
+            try recorder.execute([typed("hset h b 1"), typed("hget h a")], revealsExpiry: false)[1].reply
+        }.effects.commands[0]
         try bench.reply("hset h a 2")
         #expect(try bench.execute(effects) == .refused(.busy(CommandRefusal.scriptConflict.message)))
         #expect(try bench.reply("hget h b") == .null)

@@ -42,7 +42,7 @@ package final class Call: ArgumentReader {
 
     func record(_ key: [UInt8]) throws -> KeyRecord? {
         let record: KeyRecord? = try rows.record(key)
-        guard rows.cost <= Limits.transactionBytesMax else { throw CommandRefusal.tooLarge }
+        try rows.budget.checkRecords()
         return record
     }
 

@@ -15,7 +15,8 @@ extension TypedCommand {
 
     /// The next attempt of a blocking command, or `nil` if this one has returned data or an error.
     public func retry(after answer: CommandResult) -> TypedCommand? {
-        switch answer.reply {
+        guard !answer.hasElements else { return nil }
+        return switch answer.reply {
         case .null, .nullArray: self
         case .list(.pending, let ids): with(arguments: arguments.dropLast(ids.count) + ids.map { $0.contents }, time: 0)
         default: nil

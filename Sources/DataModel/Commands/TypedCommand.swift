@@ -76,7 +76,8 @@ public final class TypedCommand: KeyCommand {
     /// Throws the command's own syntax error if its arguments name no key, since it then cannot be routed.
     func checkNamesKey() throws {
         guard accesses?.isEmpty == true else { return }
-        var rows: RowView = RowView(BufferedRows(over: nil, time: 0), version: 0, isBuffered: true, isLogged: true)
+        var rows: RowView = RowView(
+            BufferedRows(over: nil, time: 0), version: 0, isBuffered: true, RequestBudget(isLogged: true))
         guard case .error(let text)? = try? execute(on: &rows).reply else { throw ReplyError.syntax }
         throw ReplyError(text)
     }

@@ -6,7 +6,7 @@ enum LogTag: UInt8 {
     case read = 0, set = 1, delete = 2, append = 3, overwrite = 4, add = 5, expire = 6
     case renameIfAbsent = 7, rename = 8, copyIfAbsent = 9, copy = 10, addDecimal = 11
     case list = 12, deletePrefix = 13, check = 14, deleteRange = 15
-    case readBeforeWrite = 32, typed = 33, scriptCall = 34, scriptEffects = 35
+    case readBeforeWrite = 32, typed = 33, scriptCall = 34, scriptEffects = 35, timedScriptEffects = 36
 }
 
 extension ByteWriter {
@@ -39,7 +39,8 @@ extension ByteReader {
         case .typed: return try TypedCommand(from: &self)
         case .scriptCall where !inScript: return try ScriptCall(from: &self)
         case .scriptEffects where !inScript: return try ScriptEffects(key: key, from: &self)
-        case .scriptCall, .scriptEffects, nil: throw CodingError("transaction")
+        case .timedScriptEffects where !inScript: return try ScriptEffects(key: key, time: varint(), from: &self)
+        case .scriptCall, .scriptEffects, .timedScriptEffects, nil: throw CodingError("transaction")
         }
         return KeyStep(key, action)
     }

@@ -60,6 +60,12 @@ public enum CommandResult: Sendable, Equatable {
         }
     }
 
+    /// The reply is a list for the client. It may be too large to decode on the event loop.
+    var hasElements: Bool {
+        guard case .encodedReply(let bytes) = self, let tag = bytes.first else { return false }
+        return tag >= 16 && tag != 16 + Reply.Shape.pending.rawValue
+    }
+
     /// The messages that a script has published; see `Reply.Shape.withMessages`.
     public var messages: ArraySlice<Reply> {
         guard case .encodedReply(let bytes) = self, bytes.first == 16 + Reply.Shape.withMessages.rawValue else {

@@ -2,49 +2,25 @@ internal import Bytes
 internal import Keyspace
 
 /// The element rows of all collections, as one transaction sees them. Writes are buffered.
-///
-/// The accounting decides refusals, so it is part of the log format.
 final class ElementRows {
-    private static let rowOverhead: Int = 32
-    /// Writes delay the whole group, while a read occupies only one reader thread.
-    private static let loggedWorkMax: Int = 128 << 20
-    private static let readWorkMax: Int = 1 << 30
-    private static let retainedMax: Int = 2 * Limits.transactionBytesMax
     /// A deleted collection with more rows is removed in the background.
     private static let inlineRowsMax: Int = 32
     private static let inlineCollectionsMax: Int = 64
 
     private let source: any RowSource
-    private let workMax: Int
+    private let budget: RequestBudget
     private var writes: RowMap<[UInt8]?> = RowMap()
     private var created: [[UInt8]] = []
     private var emptied: Set<[UInt8]> = []
-    /// Bytes read and written.
-    private(set) var work: Int = 0
-    private var retained: Int = 0
     /// All writes, and those since the last scan, which the next one must sort in.
     private var (writeCount, unsortedCount): (Int, Int) = (0, 0)
 
-    init(_ source: any RowSource, isLogged: Bool) {
-        self.source = source
-        workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
-    }
+    init(_ source: any RowSource, _ budget: RequestBudget) { (self.source, self.budget) = (source, budget) }
 
-    func charge(_ bytes: Int) throws {
-        work += bytes + Self.rowOverhead
-        guard work > workMax else { return }
-        throw CommandRefusal(
-            message: "the command would scan more than the limit of \(workMax) bytes; use a smaller range")
-    }
+    func charge(_ bytes: Int) throws { try budget.charge(work: bytes) }
 
     /// Accounts for an element that stays in memory.
-    func retain(_ bytes: Int) throws {
-        retained += bytes + 2 * Self.rowOverhead
-        guard retained > Self.retainedMax else { return }
-        throw CommandRefusal(
-            message:
-                "the command would load or write more than the limit of \(Self.retainedMax) bytes; use a smaller range")
-    }
+    func retain(_ bytes: Int) throws { try budget.charge(memory: bytes) }
 
     func get(_ key: [UInt8]) throws -> [UInt8]? {
         let value: [UInt8]? = if let written = writes[key] { written } else { try source.row(key) }
@@ -60,7 +36,7 @@ final class ElementRows {
     }
 
     func scan(from lower: [UInt8], to upper: [UInt8], reverse: Bool = false) throws -> RowScan {
-        try charge(32 * Self.rowOverhead + writeCount * min(exchange(&unsortedCount, with: 0), 256) / 128)
+        try charge(32 * RequestBudget.rowOverhead + writeCount * min(exchange(&unsortedCount, with: 0), 256) / 128)
         let next: RowScan = try merged(from: lower, to: upper, reverse: reverse, keysOnly: false)
         return {
             guard let row = try next() else { return nil }
@@ -73,7 +49,7 @@ final class ElementRows {
         let stored: RowScan = try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
         return overlay(writes.keys(from: lower, to: upper), on: stored, reverse: reverse) { key in
             // Skipping the transaction's own deletes is work too.
-            self.work += 4 * Self.rowOverhead
+            self.budget.work += 4 * RequestBudget.rowOverhead
             return self.writes[key] ?? nil
         }
     }

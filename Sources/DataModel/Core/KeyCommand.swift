@@ -102,6 +102,10 @@ public struct CommandRefusal: Error, Equatable {
     public static let scriptConflict: CommandRefusal = CommandRefusal(
         message: "the script's keys kept changing; retry later")
 
+    /// The caller of a read has disconnected, or its deadline has passed.
+    public static let abandoned: CommandRefusal = CommandRefusal(
+        message: "the request was cancelled or its deadline passed")
+
     static let tooLarge: CommandRefusal = CommandRefusal(
         message: "the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or write and "
             + "return more than \(Limits.transactionAnswersMax) bytes; split it")

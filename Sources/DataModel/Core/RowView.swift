@@ -50,28 +50,33 @@ public struct RowView {
     private(set) var time: UInt64?
     /// The earliest expiry of the live records that were read.
     private(set) var nextExpiry: UInt64?
-    /// Bytes read and written. It decides refusals, so its accounting is part of the log format.
-    var cost: Int = 0
-
-    private let isLogged: Bool
+    /// If set, keys expire by this time at the latest, while new TTLs still count from `now`.
+    var scriptTime: UInt64?
+    let budget: RequestBudget
     private var elementRows: ElementRows?
 
-    init(_ source: any RowSource, version: UInt64, isBuffered: Bool, isLogged: Bool) {
-        (self.source, self.version, self.isBuffered, self.isLogged) = (source, version, isBuffered, isLogged)
+    init(_ source: any RowSource, version: UInt64, isBuffered: Bool, _ budget: RequestBudget) {
+        (self.source, self.version, self.isBuffered, self.budget) = (source, version, isBuffered, budget)
     }
 
     /// A view of the same source without this one's writes.
-    var blank: RowView { RowView(source, version: version, isBuffered: isBuffered, isLogged: isLogged) }
+    var blank: RowView { RowView(source, version: version, isBuffered: isBuffered, budget) }
 
     var elements: ElementRows {
         mutating get {
-            let rows: ElementRows = elementRows ?? ElementRows(source, isLogged: isLogged)
+            let rows: ElementRows = elementRows ?? ElementRows(source, budget)
             elementRows = rows
             return rows
         }
     }
 
-    var elementWork: Int { elementRows?.work ?? 0 }
+    /// A key that expired after `scriptTime` would be live again, although a client may have seen it absent.
+    var revivesKey: Bool {
+        guard let scriptTime, let time else { return false }
+        return keys.contains { key in
+            key.storedExpiry.map { scriptTime < $0 && $0 <= time } == true && key.record?.unlessOver(at: time) != nil
+        }
+    }
 
     /// Discards the collections that no key refers to any more, and returns all changed element rows.
     mutating func finishElements() throws -> [(key: [UInt8], value: [UInt8]?)] {
@@ -85,11 +90,14 @@ public struct RowView {
 
     /// All live keys with a prefix, in order.
     mutating func liveKeys(prefix: [UInt8]) throws -> [[UInt8]] {
-        let (lower, now): ([UInt8], UInt64) = (KeyRows.userKey(prefix), try now())
+        let (lower, now): ([UInt8], UInt64) = (KeyRows.userKey(prefix), try expiryTime())
         let next: RowScan = try elements.scan(from: lower, to: successor(ofPrefix: lower) ?? lower)
         var found: Set<[UInt8]> = []
         while let row = try next() {
-            guard KeyRows.end(ofRecord: row.value) ?? .max > now else { continue }
+            if let expiry = KeyRows.end(ofRecord: row.value) {
+                guard expiry > now else { continue }
+                nextExpiry = min(nextExpiry ?? .max, expiry)
+            }
             try elements.retain(row.key.count)
             found.insert(Array(row.key.dropFirst()))
         }
@@ -104,6 +112,9 @@ public struct RowView {
         time = now
         return now
     }
+
+    /// A key that expires at this time or earlier is absent.
+    mutating func expiryTime() throws -> UInt64 { min(try now(), scriptTime ?? .max) }
 
     mutating func record(_ key: [UInt8]) throws -> KeyRecord? {
         guard isBuffered else { return try load(key).record }
@@ -124,7 +135,7 @@ public struct RowView {
         let oldBytes: Int = keys[index].record?.value.count ?? 0
         let result: CommandResult = body(&keys[index].record)
         if result.succeeded { markChanged(index) }
-        cost += max(0, (keys[index].record?.value.count ?? 0) - oldBytes)
+        budget.recordBytes += max(0, (keys[index].record?.value.count ?? 0) - oldBytes)
         return result
     }
 
@@ -139,7 +150,8 @@ public struct RowView {
         var lower: [UInt8] = start.lexicographicallyPrecedes(prefix) ? prefix : start
         guard var upper = successor(ofPrefix: prefix) else { return [] }
         if !end.isEmpty, end.lexicographicallyPrecedes(upper) { upper = end }
-        let costMax: Int = cost + Self.scanBytesMax
+        let costMax: Int = budget.recordBytes + Self.scanBytesMax
+        let created = keys.filter { !$0.isStored }.map { $0.key }
         var pairs: [KvPair] = []
         while lower.lexicographicallyPrecedes(upper) {
             let next: RowScan = try source.rows(
@@ -147,14 +159,16 @@ public struct RowView {
             var stored: [[UInt8]] = []
             while stored.count < Self.scanPageKeys, let row = try next() { stored.append(Array(row.key.dropFirst())) }
             let pageEnd: [UInt8] = stored.count < Self.scanPageKeys ? upper : (stored.last ?? []) + [0]
-            let buffered: [[UInt8]] = keys.lazy.map { $0.key }.filter { [lower] in
+            let buffered: [[UInt8]] = created.filter {
                 !$0.lexicographicallyPrecedes(lower) && $0.lexicographicallyPrecedes(pageEnd)
             }
             for key in Set(stored).union(buffered).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-                guard pairs.count < limit, cost < costMax || pairs.isEmpty, cost <= Limits.transactionBytesMax else {
+                guard pairs.count < limit, budget.recordBytes < costMax || pairs.isEmpty,
+                    budget.recordBytes <= Limits.transactionBytesMax
+                else {
                     return pairs
                 }
-                cost += Self.visitBytes
+                budget.recordBytes += Self.visitBytes
                 if let record = try record(key) {
                     pairs.append(KvPair(key: key, value: record.type == .string ? record.value : []))
                 }
@@ -184,11 +198,11 @@ public struct RowView {
         guard let row = try source.row(KeyRows.userKey(key)) else {
             return AccessedKey(key: key, record: nil, isStored: false, storedExpiry: nil)
         }
-        cost += row.count
+        budget.recordBytes += row.count
         let expiry: UInt64? = KeyRows.end(ofRecord: row)
         var isLive: Bool = true
         if let expiry {
-            isLive = try expiry > now()
+            isLive = try expiry > expiryTime()
             if isLive { nextExpiry = min(nextExpiry ?? .max, expiry) }
         }
         return AccessedKey(

@@ -5,11 +5,12 @@ extension KeyStep {
         switch action {
         case .read: return try GetString(key).execute(on: &rows)
         case .set(let value, let condition, let lifetime):
-            let now = try rows.now()
+            let (now, expiryTime) = try (rows.now(), rows.expiryTime())
             return try rows.update(key) { record in
                 guard condition.holds(of: record) else { return .done(false) }
                 guard value.count <= Limits.valueBytesMax else { return .refused(.tooLong) }
-                record = KeyRecord(value: value, end: lifetime.end(now: now, before: record?.end)).unlessOver(at: now)
+                record = KeyRecord(value: value, end: lifetime.end(now: now, before: record?.end)).unlessOver(
+                    at: expiryTime)
                 return .done(true)
             }
         case .delete(let condition):
@@ -72,11 +73,11 @@ extension KeyStep {
     private func expire(_ lifetime: KeyLifetime, if condition: LifetimeCondition, on rows: inout RowView) throws -> Bool
     {
         guard var record = try rows.record(key) else { return false }
-        let now = try rows.now()
+        let (now, expiryTime) = try (rows.now(), rows.expiryTime())
         let expiry = lifetime.end(now: now, before: record.end)
         guard condition.allows(expiry, after: record.end) else { return false }
         record.end = expiry
-        try rows.store(record.unlessOver(at: now), at: key)
+        try rows.store(record.unlessOver(at: expiryTime), at: key)
         return true
     }
 
@@ -85,7 +86,7 @@ extension KeyStep {
         let (record, old) = (try rows.record(key), try rows.record(target))
         let copies = record != nil && key != target && (replaces || old == nil)
         if copies { try rows.store(record, at: target) }
-        rows.cost += (copies ? record : old)?.value.count ?? 0
+        rows.budget.recordBytes += (copies ? record : old)?.value.count ?? 0
         return copies
     }
 

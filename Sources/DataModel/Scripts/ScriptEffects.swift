@@ -20,13 +20,15 @@ public struct ScriptEffects: KeyCommand {
     var steps: [Step]
     /// Encoded.
     let reply: [UInt8]
+    /// The time of the run. If set, a key that has expired since then is no conflict, unless the transaction revives it.
+    var time: UInt64?
 
     public var traits: CommandTraits {
         let inner: CommandTraits = steps.reduce([]) { $1.commands.reduce($0) { $0.union($1.traits) } }
         return inner.intersection([.writes, .addsData]).union([.scriptEffects, .typed, .logged])
     }
     public var requirement: VersionRequirement? {
-        var newest = ClusterFeature.scripts.requirement
+        var newest = (time == nil ? ClusterFeature.scripts : .scriptTimes).requirement
         for command in steps.lazy.flatMap({ $0.commands }) {
             if let requirement = command.requirement, requirement.version > newest.version { newest = requirement }
         }
@@ -56,7 +58,8 @@ public struct ScriptEffects: KeyCommand {
     }
 
     public func encode(to writer: inout ByteWriter) {
-        writer.tag(.scriptEffects)
+        writer.tag(time == nil ? .scriptEffects : .timedScriptEffects)
+        if let time { writer.varint(time) }
         writer.blob(reply)
         writer.varint(steps.count)
         for step in steps {
@@ -75,8 +78,8 @@ public struct ScriptEffects: KeyCommand {
 }
 
 extension ScriptEffects {
-    init(key: [UInt8], from reader: inout ByteReader) throws(CodingError) {
-        self.init(key: key, steps: [], reply: try reader.blob())
+    init(key: [UInt8], time: UInt64? = nil, from reader: inout ByteReader) throws(CodingError) {
+        self.init(key: key, steps: [], reply: try reader.blob(), time: time)
         var commandsLeft: Int = ScriptRecorder.commandsMax
         for _ in 0..<(try reader.count()) {
             let count: Int = try reader.count()

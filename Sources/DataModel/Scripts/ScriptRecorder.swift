@@ -1,54 +1,84 @@
 internal import Bytes
 internal import Keyspace
 
-/// Executes the commands of one script on speculative rows, and records them as `ScriptEffects`.
+/// Executes one transaction on speculative rows, and records the commands of each script as `ScriptEffects`.
+///
+/// As in apply, all commands and scripts share one view and one `RequestBudget`.
 public final class ScriptRecorder {
     static let commandsMax: Int = 100_000
     /// A TTL that an earlier script of the round has set counts from its log entry, which comes a little later.
     private static let expirySlack: UInt64 = 1_000
 
     private let source: BufferedRows
-    /// The expiry times that earlier transactions of the round have set.
-    private let roundExpiries: Set<UInt64>
+    public let checkInterruption: RequestBudget.Interruption
     private var rows: RowView
+    // The state of the running script.
+    private var mayHaveWritten: Bool = false
     private var steps: [ScriptEffects.Step] = []
     private var (commandCount, loggedBytes, resultBytes): (Int, Int, Int) = (0, 0, 0)
 
     /// The time at which the script runs, in Unix milliseconds.
     public var now: UInt64 { source.now }
 
-    private init(_ source: BufferedRows, roundExpiries: Set<UInt64> = []) {
-        (self.source, self.roundExpiries) = (source, roundExpiries)
-        rows = RowView(source, version: 0, isBuffered: true, isLogged: true)
+    /// - Parameter source: receives the transaction's writes, for the next transaction to see.
+    public init(_ source: BufferedRows, interruption: @escaping RequestBudget.Interruption = {}) {
+        (self.source, checkInterruption) = (source, interruption)
+        rows = RowView(source, version: 0, isBuffered: true, RequestBudget(isLogged: true, interruption: interruption))
     }
 
-    /// Replaces a transaction's scripts by their effects. `rows` receives its writes, for the next script to see.
+    /// Call it once. Throws a `CommandRefusal` if several commands exceed their budget together.
     ///
-    /// - Parameter run: returns the script's reply. If it throws a `CommandRefusal`, the script has no effects.
-    public static func resolve(
-        _ transaction: Transaction, on rows: BufferedRows, run: (ScriptCall, ScriptRecorder) throws -> Reply
-    ) throws -> Transaction {
-        var commands: [any KeyCommand] = pinning(transaction.commands, to: rows.now)
-        let roundExpiries: Set<UInt64> = rows.newExpiries
-        var start: Int = 0
-        for index in commands.indices where commands[index].traits.contains(.script) {
-            guard let call = commands[index] as? ScriptCall else { continue }
-            if start < index {
-                let execution: Execution = try Transaction(Array(commands[start..<index])).execute(
-                    on: rows, version: 0, isLogged: true)
-                rows.store(execution.keys, execution.rows)
+    /// - Parameter script: returns the reply. If it throws a `CommandRefusal`, that script has no effects.
+    public func run(_ transaction: Transaction, script: (ScriptCall) throws -> Reply) throws -> ScriptRun {
+        var commands = Self.pinning(transaction.commands, to: now)
+        var (results, entryBytes, replyBytes) = ([CommandResult](), 0, 0)
+        // Apply checks the guards again, because the snapshot may be stale.
+        let guardsHold = try transaction.guardsHold(on: &rows)
+        while case let start = results.count, start < commands.count {
+            try checkInterruption()
+            if let call = commands[start] as? ScriptCall {
+                let effects = try record(call, after: commands[..<start], isAlone: commands.count == 1, script)
+                commands[start] = effects
+                results.append(.encodedReply(effects.reply))
+                entryBytes += effects.argumentBytes
+            } else {
+                let plain = Transaction(Array(commands[start...].prefix { !$0.traits.contains(.script) }))
+                _ = try plain.run(on: &rows, into: &results, limitsResults: true)
             }
-            let recorder: ScriptRecorder = ScriptRecorder(rows, roundExpiries: roundExpiries)
-            do {
-                commands[index] = try recorder.finish(call.key, try run(call, recorder))
-            } catch let refusal as CommandRefusal {
-                // It is still logged, because a retry in a session must get the result of an earlier attempt.
-                commands[index] = try ScriptRecorder(rows).finish(
-                    call.key, .error("ERR \(refusal.message); the script changed nothing"))
-            }
-            start = index + 1
+            replyBytes = results[start...].reduce(replyBytes) { $0 + $1.payloadBytes }
+            try rows.budget.checkRecords(resultBytes: replyBytes)
+            try Self.check(entryBytes, Limits.transactionPayloadMax, "bytes in its transaction's log entry")
         }
-        return transaction.replacingCommands(commands)
+        source.store(rows.keys, try rows.finishElements())
+        return ScriptRun(
+            effects: transaction.replacingCommands(commands),
+            outcome: CommandOutcome(guardsHold ? results : [], time: now, isCarriedOut: guardsHold),
+            nextExpiry: rows.nextExpiry, cost: rows.budget.cost)
+    }
+
+    private func record(
+        _ call: ScriptCall, after earlier: ArraySlice<any KeyCommand>, isAlone: Bool,
+        _ script: (ScriptCall) throws -> Reply
+    ) throws -> ScriptEffects {
+        (steps, mayHaveWritten, commandCount, loggedBytes, resultBytes) = ([], false, 0, 0, 0)
+        do {
+            let reply = ByteWriter.bytes(try script(call).encode)
+            try Self.check(reply.count, Limits.transactionAnswersMax, "bytes in its reply")
+            try Self.check(loggedBytes + reply.count, 2 * Limits.valueBytesMax, "bytes in its log entry")
+            return ScriptEffects(key: call.key, steps: steps, reply: reply)
+        } catch let refusal as CommandRefusal where isAlone || !rows.budget.isExceeded {
+            if isAlone || mayHaveWritten { try rewind(to: earlier) }
+            // It is still logged, because a retry in a session must get the result of an earlier attempt.
+            let reply = Reply.error("ERR \(refusal.message); the script changed nothing")
+            return ScriptEffects(key: call.key, steps: [], reply: ByteWriter.bytes(reply.encode))
+        }
+    }
+
+    /// Discards a failed script's writes. Copying the view before every script instead would take quadratic time.
+    private func rewind(to commands: ArraySlice<any KeyCommand>) throws {
+        rows = ScriptRecorder(source, interruption: checkInterruption).rows
+        var results: [CommandResult] = []
+        _ = try Transaction(Array(commands)).run(on: &rows, into: &results, limitsResults: true)
     }
 
     /// Makes commands such as `XADD` give the same result in apply.
@@ -63,7 +93,9 @@ public final class ScriptRecorder {
     public func execute(_ issued: [any KeyCommand], revealsExpiry: Bool) throws -> [CommandResult] {
         let commands: [any KeyCommand] = Self.pinning(issued, to: now)
         var results: [CommandResult] = []
-        _ = try Transaction(commands).run(on: &rows, into: &results, limitsResults: true)
+        let transaction = Transaction(commands)
+        if !transaction.isRead { mayHaveWritten = true }
+        _ = try transaction.run(on: &rows, into: &results, limitsResults: true)
         let expiry: ClosedRange<UInt64>? =
             revealsExpiry ? try acceptedExpiries(results.first?.header?.expiry, of: commands[0].key) : nil
         let step: ScriptEffects.Step = ScriptEffects.Step(
@@ -83,7 +115,7 @@ public final class ScriptRecorder {
         return .null
     }
 
-    /// A key's expiry time before the script.
+    /// A key's expiry time before the transaction.
     public func storedExpiry(of key: [UInt8]) throws -> UInt64? {
         try source.row(KeyRows.userKey(key)).flatMap(KeyRows.end(ofRecord:))
     }
@@ -93,16 +125,7 @@ public final class ScriptRecorder {
         guard try storedExpiry(of: key) == seen else {
             return 1...UInt64.max
         }
-        if roundExpiries.contains(seen) { return seen...seen.addingClamped(Self.expirySlack) }
-        return source.newExpiries.contains(seen) ? 1...UInt64.max : seen...seen
-    }
-
-    private func finish(_ key: [UInt8], _ reply: Reply) throws -> ScriptEffects {
-        let encoded: [UInt8] = ByteWriter.bytes(reply.encode)
-        try Self.check(encoded.count, Limits.transactionAnswersMax, "bytes in its reply")
-        try Self.check(loggedBytes + encoded.count, 2 * Limits.valueBytesMax, "bytes in its log entry")
-        source.store(rows.keys, try rows.finishElements())
-        return ScriptEffects(key: key, steps: steps, reply: encoded)
+        return seen...seen.addingClamped(source.newExpiries.contains(seen) ? Self.expirySlack : 0)
     }
 
     private static func check(_ value: Int, _ limit: Int, _ unit: String) throws {

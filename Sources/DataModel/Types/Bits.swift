@@ -108,7 +108,7 @@ enum BitCommands {
         let inputs: [[UInt8]] = try call.rest().map { try string($0, call)?.value ?? [] }
         let length: Int = inputs.map { $0.count }.max() ?? 0
         try call.rows.elements.charge(length * inputs.count / 8)
-        call.rows.cost += length
+        call.rows.budget.recordBytes += length
         var result: [UInt8] = Array(repeating: operation == .and || operation == .not ? 0xff : 0, count: length)
         for input in inputs {
             switch operation {

@@ -11,6 +11,10 @@ package protocol ScriptInterpreter {
     func check(_ source: [UInt8]) -> Reply?
     /// Throws a `CommandRefusal` if the script exceeds a limit.
     func run(_ call: ScriptCall, host: @escaping Host) throws -> Reply
+    /// Throws if the running script has exceeded a limit. A `Host` must call it during long work.
+    func checkLimits() throws
+    /// The CPU time of the interpreter's thread.
+    var cpuMilliseconds: UInt64 { get }
 }
 
 /// Decodes, authorizes and executes the commands that one script issues.
@@ -93,13 +97,14 @@ package final class ScriptSession {
     }
 
     private func keys(matching pattern: Glob) throws -> RESPValue {
-        try execute([TypedCommand(.listKeys, [database.storedKey(pattern.prefix)])], revealsExpiry: false) {
-            [database] results, _ in
-            .array(
-                (results.first?.reply.items ?? []).map { database.clientKey($0.contents) }.filter(pattern.matches).map {
-                    .bytes($0)
-                })
-        }
+        let command = TypedCommand(.listKeys, [database.storedKey(pattern.prefix)])
+        let listed = try execute([command], revealsExpiry: false, CommandPlan.firstResult)
+        guard case .array(let keys) = listed else { return listed }
+        return .array(
+            try keys.filter { key in
+                try recorder.checkInterruption()
+                return if case .bytes(let name) = key { pattern.matches(name) } else { false }
+            })
     }
 
     private func publish(_ publication: Publication) throws -> RESPValue {

@@ -100,6 +100,14 @@ extension CommandScheduler {
         advanceBlocked(.cancel)
     }
 
+    /// A long pipeline of reads must not delay a shutdown. Like unread input, it gets no replies.
+    func dropQueuedReads() {
+        let dropped = queue.removeWaiting { _ in true }
+        for number in dropped { replies.finish(number, .null) }
+        for number in (dropped.first ?? replies.nextNumber)..<replies.nextNumber { replies[number].isMuted = true }
+        mailbox?.wake()
+    }
+
     /// The client has closed its side. Received commands still run, but none waits for an element.
     ///
     /// - Parameter silentMilliseconds: the time between its last command and the close.
@@ -170,7 +178,7 @@ extension Conversation.Turn {
     /// It has no effect but its reply.
     var onlyReads: Bool {
         switch self {
-        case .take(let transaction, _, let reading): transaction.isRead && reading.questions.isEmpty
+        case .take(let transaction, _, let reading): transaction.hasNoEffect && reading.questions.isEmpty
         case .scatter(let parts, _): parts.allSatisfy { $0.transaction.isRead }
         case .ask(.publish), .ask(.flush), .ask(.slowLog), .ask(.checkScript): false
         case .ask: true

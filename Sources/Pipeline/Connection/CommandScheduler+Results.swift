@@ -14,7 +14,10 @@ extension CommandScheduler {
             case .result(let index, let result, let bytes):
                 // The charge ends when the oldest pending reply is written, together with the rest of its round.
                 replies[replies.firstNumber].bytes += bytes
-                for completion in queue.finish(index, result) { complete(completion) }
+                roundBytes += LargeReply.bytes(of: result)
+                let completions = queue.finish(index, result)
+                if !completions.isEmpty { complete(completions, bytes: exchange(&roundBytes, with: 0)) }
+            case .encoded(let number, let reply, let messages): finish(number, reply, messages)
             case .scattered(let number, let result): complete(number, slot: 0, result)
             case .blocking(let id, let event): if blocked?.call.client.id == id { advanceBlocked(event) }
             case .reply(let number, let reply, let bytes, let isLast):
@@ -55,41 +58,60 @@ extension CommandScheduler {
     /// Completes a command that did not pass the `CommandQueue`.
     func complete(_ number: Int, slot: Int, _ result: Result<CommandOutcome, KvError>) {
         switch result {
-        case .failure(let error): complete(.failed(number: number, slot: slot, error))
+        case .failure(let error): fail(number, slot: slot, error)
         case .success(let outcome):
             charge(outcome.payloadBytes, to: number)
-            complete(.executed(number: number, outcome: outcome, range: outcome.answers.indices))
+            complete(
+                [.executed(number: number, outcome: outcome, range: outcome.answers.indices)],
+                bytes: LargeReply.bytes(of: result))
         }
     }
 
-    private func complete(_ completion: CommandQueue.Completion) {
-        switch completion {
-        case .executed(let number, let outcome, let range):
-            let pending = replies[number]
-            if let watched = pending.watched { return replies.finish(number, conversation.watches(watched, outcome)) }
-            if pending.consumes { noteConsumption() }
-            if pending.pop != nil { pending.popped = outcome.answers[range].first }
-            let reply = pending.reading?(outcome.answers[range], time: outcome.time) ?? .ok
-            let (questions, messages) = (
-                pending.reading?.questions ?? [:], Publication.attached(to: outcome.answers[range])
-            )
-            guard !questions.isEmpty || !messages.isEmpty else { return replies.finish(number, reply) }
-            if let whole = perform(.complete(reply, questions, messages), number: number) {
-                replies.finish(number, whole)
+    /// - Parameter bytes: see `LargeReply.bytes`.
+    private func complete(_ completions: [CommandQueue.Completion], bytes: Int) {
+        var large: [LargeReply] = []
+        for completion in completions {
+            switch completion {
+            case .failed(let number, let slot, let error): fail(number, slot: slot, error)
+            case .executed(let number, let outcome, let range):
+                let (pending, results) = (replies[number], outcome.answers[range])
+                if pending.consumes { noteConsumption() }
+                if pending.pop != nil { pending.popped = results.first }
+                if let watched = pending.watched {
+                    replies.finish(number, conversation.watches(watched, outcome))
+                } else if bytes >= LargeReply.bytesMin, let reading = pending.reading {
+                    large.append(
+                        LargeReply(
+                            number: number, reading: reading, results: results, time: outcome.time,
+                            version: pending.version))
+                } else {
+                    finish(
+                        number, pending.reading?(results, time: outcome.time) ?? .ok, Publication.attached(to: results))
+                }
             }
-        case .failed(let number, let slot, let error):
-            // The write may still execute, after any later command.
-            if error.code == .outcomeUnknown { isEnding = true }
-            if error.code == .outcomeUnknown, let pop = replies[number].pop {
-                pipeline.requeuer.reportLoss(from: pop.key, because: error.message, pipeline)
-            }
-            guard presence != .closed else {
-                // Each further command would wait for the same outage.
-                if error.code.isTransient, error.code != .wrongGroup { discardUnstarted() }
-                return replies.finish(number, .null)
-            }
-            if let reply = perform(.refuse(error, slot: slot), number: number) { replies.finish(number, reply) }
         }
+        guard !large.isEmpty, let mailbox else { return }
+        pipeline.host.offload(bytes: bytes) { [large] in for item in large.map({ $0.encode() }) { mailbox.add(item) } }
+    }
+
+    private func finish(_ number: Int, _ reply: RESPValue, _ messages: [Publication]) {
+        let questions = replies[number].reading?.questions ?? [:]
+        guard !questions.isEmpty || !messages.isEmpty else { return replies.finish(number, reply) }
+        if let whole = perform(.complete(reply, questions, messages), number: number) { replies.finish(number, whole) }
+    }
+
+    private func fail(_ number: Int, slot: Int, _ error: KvError) {
+        // The write may still execute, after any later command.
+        if error.code == .outcomeUnknown { isEnding = true }
+        if error.code == .outcomeUnknown, let pop = replies[number].pop {
+            pipeline.requeuer.reportLoss(from: pop.key, because: error.message, pipeline)
+        }
+        guard presence != .closed else {
+            // Each further command would wait for the same outage.
+            if error.code.isTransient, error.code != .wrongGroup { discardUnstarted() }
+            return replies.finish(number, .null)
+        }
+        if let reply = perform(.refuse(error, slot: slot), number: number) { replies.finish(number, reply) }
     }
 
     /// Runs a command with keys in several slots, a few slots at a time.

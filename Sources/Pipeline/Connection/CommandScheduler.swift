@@ -30,6 +30,8 @@ package final class CommandScheduler {
     /// `nil` unless the connection is open or draining. It keeps the I/O layer alive.
     package internal(set) var mailbox: Mailbox?
     var queue: CommandQueue
+    /// The `LargeReply.bytes` of the current round so far.
+    var roundBytes: Int = 0
     var blocked: (call: BlockingCall, number: Int)?
     /// The running command must finish before the next one is decoded.
     private var isExclusive: Bool = false
@@ -226,6 +228,7 @@ package final class CommandScheduler {
     package func startRound() {
         // A pending redirect holds back the queue.
         guard queue.canStartRound, replies.running <= queue.count, let mailbox else { return }
+        if isStopping, presence == .open, replies.onlyReads { return dropQueuedReads() }
         let needsMap = queue.count > 1
         let topology = CommandQueue.Topology(
             map: needsMap ? pipeline.routes.map : nil, ledGroup: needsMap && isProxy ? pipeline.ledGroup : nil,

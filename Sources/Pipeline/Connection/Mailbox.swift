@@ -14,6 +14,8 @@ package final class Mailbox: ResponseSink {
         case blocking(UInt64, BlockingCall.Event)
         /// The reply to a command. With `isLast`, the connection closes after it.
         case reply(number: Int, RESPValue, bytes: Int, isLast: Bool)
+        /// The output of a `LargeReply`.
+        case encoded(number: Int, RESPValue, [Publication])
         case login(number: Int, Result<Principal, KvError>)
         case message(Publication, Topic, bytes: Int)
         /// The subscriber has too many unread messages.

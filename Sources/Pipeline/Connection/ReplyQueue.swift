@@ -59,10 +59,10 @@ package struct ReplyQueue {
     private(set) var running: Int = 0
 
     package var count: Int { pending.count }
-    var nextNumber: Int { firstNumber + pending.count }
+    package var nextNumber: Int { firstNumber + pending.count }
     var isFull: Bool { pending.count >= Self.countMax || immediateBytes >= Self.bytesMax }
 
-    subscript(number: Int) -> PendingReply { pending[number - firstNumber] }
+    package subscript(number: Int) -> PendingReply { pending[number - firstNumber] }
 
     mutating func append(_ command: PendingReply, reply: RESPValue? = nil) {
         pending.append(command)

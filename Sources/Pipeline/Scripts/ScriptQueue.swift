@@ -4,23 +4,23 @@ internal import FlotillaRESP
 internal import Keyspace
 internal import Synchronization
 
-/// The scripts that wait for a `ScriptRound`. The next round starts when the previous one has been applied.
+/// The scripts of one lane that wait for a `ScriptRound`. The next round starts when the previous one has been applied.
 final class ScriptQueue: Sendable {
     enum Job: Sendable {
-        case run(Request, conflicts: Int)
+        case run(ScriptJob)
         /// Receives the error reply if the source does not compile.
         case check([UInt8], @Sendable (Reply?) -> Void)
 
         fileprivate var bytes: Int {
             switch self {
-            case .run(let request, _): (request.single?.payloadBytes ?? 0) + 1_024
+            case .run(let job): job.transaction.payloadBytes + 1_024
             case .check(let source, _): source.count + 1_024
             }
         }
 
         fileprivate func refuse(_ pipeline: RequestPipeline) {
             switch self {
-            case .run(let request, _): pipeline.reply(to: request, .failed(.overloaded))
+            case .run(let job): pipeline.reply(to: job.request, .failed(.overloaded))
             case .check(_, let done): done(.error("TRYAGAIN too many scripts are waiting"))
             }
         }
@@ -28,7 +28,10 @@ final class ScriptQueue: Sendable {
 
     private static let bytesMax: Int = 64 << 20
 
+    private let lane: ScriptLane
     private let state: Mutex<(jobs: Deque<Job>, bytes: Int, isRunning: Bool)> = Mutex(([], 0, false))
+
+    init(_ lane: ScriptLane) { self.lane = lane }
 
     func enqueue(_ job: Job, _ pipeline: RequestPipeline) {
         let wasRunning: Bool? = state.withLock { state in
@@ -41,22 +44,50 @@ final class ScriptQueue: Sendable {
     }
 
     private func startRound(_ pipeline: RequestPipeline) {
-        if let group = pipeline.group, group.runScripts({ self.run(ScriptRound(pipeline, group, $0)) }) { return }
-        pipeline.writeGate.open()
-        for job in state.withLock({ exchange(&$0, with: ([], 0, false)).jobs }) { job.refuse(pipeline) }
+        let retries = lane == .writing ? takeRetries() : []
+        if lane == .writing { pipeline.writeGate.hold(Set(retries.map { $0.transaction.slot })) }
+        guard let slow = retries.first, slow.milliseconds >= ScriptRound.millisecondsMax, let group = pipeline.group
+        else { return schedule(retries, pipeline) }
+        // Writes that are already in the log would waste another long run.
+        group.propose([slow.barrier], isUrgent: false) { _, _ in self.schedule(retries, pipeline) }
     }
 
-    private func run(_ round: ScriptRound) {
-        while !round.isFull, let job = takeJob() {
+    /// Retries get a round of their own, so that no other script prolongs the hold on their slots.
+    private func takeRetries() -> [ScriptJob] {
+        var (retries, milliseconds): ([ScriptJob], UInt64) = ([], 0)
+        while case .run(let job)? = state.withLock({ $0.jobs.first }), job.isRetry {
+            milliseconds += max(job.milliseconds, job.lead)
+            guard retries.isEmpty || milliseconds < ScriptRound.millisecondsMax else { break }
+            retries.append(job)
+            _ = takeJob()
+        }
+        return retries
+    }
+
+    private func schedule(_ retries: [ScriptJob], _ pipeline: RequestPipeline) {
+        let lead = retries.map { $0.lead }.max() ?? 0
+        let isScheduled = pipeline.group.map { group in
+            group.runScripts(in: lane) { self.run(ScriptRound(pipeline, group, $0, self.lane, lead: lead), retries) }
+        }
+        guard isScheduled != true else { return }
+        if lane == .writing { pipeline.writeGate.hold([]) }
+        let waiting = state.withLock { exchange(&$0, with: ([], 0, false)).jobs }
+        for job in retries.map(Job.run) + waiting { job.refuse(pipeline) }
+    }
+
+    private func run(_ round: ScriptRound, _ retries: [ScriptJob]) {
+        var remaining = retries[...]
+        while !round.isFull, let job = retries.isEmpty ? takeJob() : remaining.popFirst().map(Job.run) {
             switch job {
-            case .run(let request, let conflicts): round.run(request, conflicts: conflicts)
+            case .run(let job): round.run(job)
             case .check(let source, let done): done(round.interpreter.check(source))
             }
         }
-        round.commit { [self, pipeline = round.pipeline] retries in
+        round.commit { [self, remaining, pipeline = round.pipeline] conflicts in
+            let jobs = (conflicts + remaining).map(Job.run)
             let hasMore = state.withLock { state in
-                state.jobs.prepend(contentsOf: retries)
-                state.bytes = retries.reduce(state.bytes) { $0 + $1.bytes }
+                state.jobs.prepend(contentsOf: jobs)
+                state.bytes = jobs.reduce(state.bytes) { $0 + $1.bytes }
                 state.isRunning = !state.jobs.isEmpty
                 return state.isRunning
             }

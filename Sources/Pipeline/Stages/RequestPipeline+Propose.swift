@@ -12,7 +12,7 @@ extension RequestPipeline {
         var returnsValues: Bool = false
         switch request.operation {
         case .execute where request.single?.traits.contains(.script) == true:
-            scripts.enqueue(.run(request, conflicts: 0), self)
+            startScripts(of: request, in: group)
             return false
         case .execute(let batch):
             entry = GroupCommand.execute(batch, request.session).proposal
@@ -43,12 +43,10 @@ extension RequestPipeline {
                 reply(to: request, .failed(refusal))
                 return largeResults.leave()
             }
-            let done: @Sendable (Int, Result<GroupReply, KvError>) -> Void = { _, result in
+            group.propose([entry], isUrgent: false) { _, result in
                 self.applied(request, result)
                 self.largeResults.leave()
             }
-            let isAccepted = writeGate.pass(bytes: entry.count) { group.propose([entry], isUrgent: false, done: done) }
-            if !isAccepted { done(0, .failure(.overloaded)) }
         }
         if place == .none { reroute(request, after: .overloaded) }
         return place != .waits

@@ -55,7 +55,10 @@ extension RequestPipeline {
         case .execute(let batch) where request.isClientPop:
             return try reader.record(of: batch.first.key, shardCount: shardCount).map { _ in .owned }
         case .execute(let batch):
-            switch try reader.read(batch, shardCount: shardCount, mayWait: mayWait, clock: { group?.time }) {
+            let interruption = { if request.caller.isGone { throw CommandRefusal.abandoned } }
+            switch try reader.read(
+                batch, shardCount: shardCount, mayWait: mayWait, interruption: interruption, clock: { group?.time })
+            {
             case .needsNewerLogTime: return nil
             case .refused(let refusal): return .failure(refusal)
             case .done(var outcome):

@@ -58,7 +58,7 @@ extension RequestPipeline {
             // The map may be stale, so a read decides between forwarding a pop and redirecting it.
             submission.reads.append(request)
         } else {
-            return propose(request, to: group, in: &submission)
+            return !waitsAtGate(request, of: group, in: &submission) && propose(request, to: group, in: &submission)
         }
         return true
     }

@@ -40,6 +40,8 @@ struct flotilla_lua {
     volatile sig_atomic_t protections;
     /// The status with which the script must end, or 0.
     volatile sig_atomic_t violation;
+    /// The text that cjson is decoding, or NULL.
+    char *volatile json;
 };
 
 static _Thread_local flotilla_lua *volatile running;
@@ -50,8 +52,19 @@ static flotilla_lua *owner(lua_State *state) {
     return lua;
 }
 
+/// Jumping out of the decoder would leak its buffer, which only a syntax error frees. Without commas, it finds one after
+/// the current value. The damaged string is discarded with the state.
+static void stop_decoder(flotilla_lua *lua) {
+    char *text = lua->json;
+    lua->json = NULL;
+    for (; text && *text; text++) {
+        if (*text == ',') *text = ';';
+    }
+}
+
 static void violate(flotilla_lua *lua, flotilla_lua_status status) {
     if (!lua->violation) lua->violation = status;
+    stop_decoder(lua);
     if (lua->protections == 0) siglongjmp(lua->exit, 1);
 }
 
@@ -125,6 +138,25 @@ static int call_protected(lua_State *state) {
     return failed ? lua_error(state) : lua_gettop(state);
 }
 
+static int call_decoder(lua_State *state) {
+    flotilla_lua *lua = owner(state);
+    // The argument stays on this stack, so the collector cannot free it.
+    char *text = (char *)luaL_checkstring(state, 1);
+    lua_pushvalue(state, lua_upvalueindex(1));
+    lua_pushvalue(state, 1);
+    lua->json = text;
+    protect(lua);
+    int failed = lua_pcall(state, 1, 1, 0);
+    lua->json = NULL;
+    unprotect(lua);
+    return failed ? lua_error(state) : 1;
+}
+
+static int limited_decoder(lua_State *state) {
+    lua_pushcclosure(state, call_decoder, 1);
+    return 1;
+}
+
 static int uninterruptible(lua_State *state) {
     lua_pushcclosure(state, call_protected, 1);
     return 1;
@@ -151,6 +183,7 @@ flotilla_lua *flotilla_lua_open(flotilla_lua_limits limits, void *context) {
         lua_setglobal(lua->state, libraries[index].name);
     }
     lua_register(lua->state, "uninterruptible", uninterruptible);
+    lua_register(lua->state, "limited_decoder", limited_decoder);
     lua_sethook(lua->state, count_instructions, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
     return lua;
 }
@@ -168,14 +201,19 @@ lua_State *flotilla_lua_state(flotilla_lua *lua) { return lua->state; }
 void *flotilla_lua_context(lua_State *state) { return owner(state)->context; }
 void flotilla_lua_stop(flotilla_lua *lua) { lua->violation = FLOTILLA_LUA_STOPPED; }
 
-flotilla_lua_status flotilla_lua_call(flotilla_lua *lua, int arguments) {
+flotilla_lua_status flotilla_lua_violation(lua_State *state) { return running ? owner(state)->violation : 0; }
+
+void flotilla_lua_begin(flotilla_lua *lua) {
     lua->instructions = lua->ticks = lua->violation = 0;
+    running = lua;
+}
+
+flotilla_lua_status flotilla_lua_call(flotilla_lua *lua, int arguments) {
     if (sigsetjmp(lua->exit, 0)) {
         running = NULL;
         lua->protections = 1;
         return lua->violation;
     }
-    running = lua;
     unprotect(lua);
     int failed = lua_pcall(lua->state, arguments, 1, 0);
     protect(lua);

@@ -18,7 +18,7 @@ final class LocalGroup: GroupReplica {
     // Copies that save the hot path a lookup in the generic `node`.
     let layout: GroupLayout
     private let (metrics, fence, integrity): (NodeMetrics, NodeFence, ReplicaIntegrity)
-    private let scriptThread: ScriptThread = ScriptThread()
+    private let scriptThreads: (writing: ScriptThread, reading: ScriptThread) = (ScriptThread(), ScriptThread())
 
     init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
         (self.node, self.source, self.target) = (node, source, target)
@@ -37,12 +37,15 @@ final class LocalGroup: GroupReplica {
 
     func notLeader() -> KvError { node.notLeader() }
     func snapshot() throws(EngineError) -> any ReadSnapshot { try node.engine.snapshot() }
-    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool { scriptThread.run(body) }
     func send(_ message: WaitMessage, to node: String) { waitLinks.send(.blocking(message), to: node) }
     func whenDecided(_ shard: ShardEpoch, _ done: @escaping MoveSource.Waiter) { source.whenDecided(shard, done) }
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping MoveSource.Write) -> Bool {
         source.admits(bytes, to: shard, orLater: later)
+    }
+
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
+        (lane == .writing ? scriptThreads.writing : scriptThreads.reading).run(body)
     }
 
     func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) {

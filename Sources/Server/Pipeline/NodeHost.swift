@@ -1,4 +1,5 @@
 internal import Client
+internal import Dispatch
 internal import FlotillaAuth
 internal import FlotillaClientCore
 internal import FlotillaPipeline
@@ -8,8 +9,14 @@ internal import RaftHost
 
 /// Gives the request pipeline the real clocks, and a client of the cluster for forwarding.
 final class NodeHost: PipelineHost {
+    private static let largeBytesMin: Int = 512 << 10
+
     /// A group node shares its shard map with it, so that forwarding works during a controller outage.
     let forwarder: FlotillaClient
+    /// Serial, which bounds their memory. Each connection queues at most one job.
+    private let queues: (small: DispatchQueue, large: DispatchQueue) = (
+        DispatchQueue(label: "small-replies"), DispatchQueue(label: "large-replies")
+    )
     private let log: Logger
     private let access: AccessControl
     private let readClusterID: @Sendable () -> [UInt8]
@@ -30,6 +37,14 @@ final class NodeHost: PipelineHost {
 
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
         forwarder.forward(request, done: done)
+    }
+
+    func offload(bytes: Int, _ body: @escaping @Sendable () -> Void) {
+        (bytes < Self.largeBytesMin ? queues.small : queues.large).async(execute: body)
+    }
+
+    func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
+        DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Int(milliseconds)), execute: body)
     }
 
     func reportLoss(from key: [UInt8], because reason: String) {

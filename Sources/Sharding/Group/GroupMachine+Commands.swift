@@ -6,9 +6,6 @@ internal import RaftLog
 
 /// Applies key commands: the data model executes them on a shard's rows, and this file stores their writes.
 extension GroupMachine {
-    /// A batch ends once its transactions have read and written this many bytes.
-    private static let batchCostMax: Int = 2 << 20
-
     /// Executes the first transaction, and the following ones until one is refused or exceeds the budget.
     mutating func execute(
         _ batch: CommandBatch, at start: Place, _ context: inout ApplyContext
@@ -22,7 +19,7 @@ extension GroupMachine {
         if let reply = batch.first.singleKeyReply(outcome) { return .success(.key(reply)) }
 
         for transaction in batch.rest {
-            guard cost < Self.batchCostMax, transaction.validationError == nil else { break }
+            guard cost < RequestBudget.batchCostMax, transaction.validationError == nil else { break }
             let located: Result<Place, KeyRefusal> = try transaction.key.withUnsafeBufferPointer {
                 (key) throws(EngineError) in
                 try place(of: key, at: start.index, in: &context)
@@ -122,15 +119,18 @@ private final class AppliedRows: RowSource {
 
 extension Transaction {
     /// Separates deterministic refusals from storage errors.
-    func result(on source: any RowSource, version: UInt64, isLogged: Bool) throws(EngineError) -> Result<
+    func result(
+        on source: any RowSource, version: UInt64, isLogged: Bool, interruption: RequestBudget.Interruption? = nil
+    ) throws(EngineError) -> Result<
         Execution, KeyRefusal
     > {
         do {
-            return .success(try execute(on: source, version: version, isLogged: isLogged))
+            return .success(try execute(on: source, version: version, isLogged: isLogged, interruption: interruption))
         } catch let error as EngineError {
             throw error
         } catch let refusal as CommandRefusal {
-            return .failure(refusal == .scriptConflict ? .busy(refusal.message) : .invalid(refusal.message))
+            return .failure(
+                [.scriptConflict, .abandoned].contains(refusal) ? .busy(refusal.message) : .invalid(refusal.message))
         } catch let error as CodingError {
             throw .corruption(place: error.place)
         } catch {

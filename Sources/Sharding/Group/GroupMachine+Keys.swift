@@ -181,19 +181,18 @@ extension GroupMachine {
     }
 
     /// Removes keys that have ended, those first that have done so first.
-    ///
-    /// - Parameter limit: how many may go; what is left of it afterwards.
     mutating func removeEnded(
-        _ shard: ShardID, now: Milliseconds, limit: inout Int, at index: LogIndex, in context: inout ApplyContext
+        _ shard: ShardID, now: Milliseconds, within budget: inout RowBudget, at index: LogIndex,
+        in context: inout ApplyContext
     ) throws(EngineError) {
-        guard limit > 0, let family = context.families[ShardRecord.family(shard)],
+        guard !budget.isSpent, let family = context.families[ShardRecord.family(shard)],
             try mayEnd(shard, family, in: context)
         else { return }
         let now = plant == .endsKeysEarly ? now.addingClamped(200) : now
         let upper = KeyRows.keyEndRow(now.addingClamped(1), [])
-        let ended = try context.scan(family, lower: [KeyRows.keyEnd], upper: upper, limit: limit)
-        limit -= ended.count
-        for row in ended {
+        let ended = try context.scan(family, lower: [KeyRows.keyEnd], upper: upper, limit: budget.rows)
+        for row in ended where !budget.isSpent {
+            budget.rows -= 1
             let key = KeyRows.userKey(Array(row.key.dropFirst(9)))
             try setRow(shard, family, row.key, nil, at: index, in: &context)
             // The key's own row has the last word on when it ends.
@@ -201,6 +200,7 @@ extension GroupMachine {
             else {
                 continue
             }
+            budget.bytes -= record.count
             recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
             try discardElements(of: record, shard, family, at: index, &context)
             try setKey(Array(key.dropFirst()), nil, of: shard, in: family, at: index, &context)

@@ -166,7 +166,8 @@ public struct GroupMachine: StateMachine {
             if batch.first.traits.contains(.scriptEffects) { context.recordResult(reply.digest(at: entry.index)) }
             return reply
         case .passTime:
-            var keysLeft = Self.keysEndedAtOnce
+            var expiry = RowBudget(
+                rows: Self.keysEndedAtOnce, bytes: version.supports(.requestBudgets) ? RowBudget.garbage.bytes : .max)
             var garbage: RowBudget = .garbage
             let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
             try trimPadding(in: served, at: entry.index, &context)
@@ -176,7 +177,7 @@ public struct GroupMachine: StateMachine {
             for shard in served[first...] + served[..<first] {
                 let now = time(of: shard, in: context)
                 try evictExpired(shard, now: now, at: entry.index, in: &context)
-                try removeEnded(shard, now: now, limit: &keysLeft, at: entry.index, in: &context)
+                try removeEnded(shard, now: now, within: &expiry, at: entry.index, in: &context)
                 try removeGarbage(shard, within: &garbage, at: entry.index, &context)
             }
             return .stepped

@@ -15,19 +15,22 @@ extension GroupReader {
     /// A batch ends once its results have this many bytes.
     private static let batchBytesMax: Int = 1 << 20
 
-    /// Reads the first transaction, and the following ones until one cannot be served at once.
+    /// Reads the first transaction, and the following ones until one cannot be served at once or the budget is spent.
     ///
     /// - Parameters:
     ///   - mayWait: allows `needsNewerLogTime`.
     ///   - clock: called at most once, and only if the result depends on an expiry.
-    package func read(_ batch: CommandBatch, shardCount: Int, mayWait: Bool, clock: () -> GroupTime?)
+    package func read(
+        _ batch: CommandBatch, shardCount: Int, mayWait: Bool, interruption: RequestBudget.Interruption? = nil,
+        clock: () -> GroupTime?
+    )
         throws(EngineError) -> Evaluation
     {
         var outcome: CommandOutcome = CommandOutcome([], time: 0)
         outcome.answers.reserveCapacity(batch.count)
         var groupTime: GroupTime?? = .none
-        var bytes: Int = 0
-        for index in 0..<batch.count where bytes < Self.batchBytesMax {
+        var (bytes, cost) = (0, 0)
+        for index in 0..<batch.count where bytes < Self.batchBytesMax && bytes + cost < RequestBudget.batchCostMax {
             let transaction: Transaction = batch[index]
             let shard: ShardID = transaction.shard(of: shardCount)
             let start: Int = outcome.answers.count
@@ -36,7 +39,7 @@ extension GroupReader {
                 return index == 0 ? reason : .done(outcome)
             }
             var times: ReadTimes
-            switch try read(transaction, in: shard, into: &outcome.answers) {
+            switch try read(transaction, in: shard, into: &outcome.answers, cost: &cost, interruption) {
             case .failure(let refusal): return stop(.refused(refusal))
             case .success(let found): times = found
             }
@@ -70,7 +73,10 @@ extension GroupReader {
         var nextExpiry: Milliseconds?
     }
 
-    private func read(_ transaction: Transaction, in shard: ShardID, into results: inout [CommandResult])
+    private func read(
+        _ transaction: Transaction, in shard: ShardID, into results: inout [CommandResult], cost: inout Int,
+        _ interruption: RequestBudget.Interruption?
+    )
         throws(EngineError) -> Result<ReadTimes, KeyRefusal>
     {
         let family: FamilyID?
@@ -85,6 +91,7 @@ extension GroupReader {
                 record = try view.get(family, key: KeyRows.userKey(transaction.key)).map(KeyRecord.init(row:))
             }
             let now: Milliseconds = record?.end == nil ? 0 : try time(of: shard)
+            cost += record?.value.count ?? 0
             record = record?.unlessOver(at: now)
             if transaction.isStrict, let type = record?.type, type != .string {
                 return .failure(.invalid(type.nativeError))
@@ -92,7 +99,9 @@ extension GroupReader {
             results.append(record?.answer ?? .absent)
             return .success(ReadTimes(now: now, nextExpiry: record?.end))
         }
-        return try transaction.result(on: SnapshotRows(self, shard, family), version: 0, isLogged: false).map {
+        let rows = SnapshotRows(self, shard, family)
+        return try transaction.result(on: rows, version: 0, isLogged: false, interruption: interruption).map {
+            cost += $0.cost
             results += $0.outcome.answers
             return ReadTimes(now: $0.outcome.time, nextExpiry: $0.nextExpiry)
         }

@@ -8,6 +8,8 @@ package struct RedisCounts: Sendable, Codable {
         case cutBatches = "cut batches"
         case followerReads = "follower reads"
         case conflicts = "script conflicts"
+        case timedScripts = "scripts retried past an expiry"
+        case largeReplies = "large replies"
         case wakeups = "served after blocking"
         case tooNew = "commands newer than the cluster"
         case closes = "closed connections"

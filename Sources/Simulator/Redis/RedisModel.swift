@@ -26,7 +26,7 @@ struct RedisModel {
         let key = words[1]
         switch words[0] {
         case "ECHO": return [key]
-        case "EVAL": return [words[4]] + SimpleScripts.run(words[1]) { execute(command: $0) }
+        case "EVAL", "EVAL_RO": return [words[4]] + SimpleScripts.run(words[1]) { execute(command: $0) }
         case "GET": return values[key] ?? Self.null
         case "SET":
             let old = values.updateValue([words[2]], forKey: key)

@@ -6,9 +6,12 @@ package import FlotillaRESP
 /// A script is a list of commands separated by `;`, with words separated by `,`. The word `$n` stands for the reply to
 /// command `n`, counted from 1. The script returns its arguments, followed by all replies as text.
 package struct SimpleScripts: ScriptInterpreter {
+    package let cpuMilliseconds: UInt64 = 0
+
     package init() {}
 
     package func check(_ source: [UInt8]) -> Reply? { nil }
+    package func checkLimits() {}
 
     package func run(_ call: ScriptCall, host: @escaping Host) throws -> Reply {
         let replies = try Self.run(String(decoding: call.source, as: UTF8.self)) {
@@ -30,6 +33,15 @@ package struct SimpleScripts: ScriptInterpreter {
 }
 
 extension RESPValue {
+    /// Reads one line of RESP2. No simulated value has a line break or starts with a type marker.
+    private static func leaf(_ line: Substring) -> String? {
+        switch line.first {
+        case "*", "$": line.hasSuffix("-1") ? "nil" : nil
+        case "+", ":", "-": String(line.dropFirst().prefix { $0 != " " })
+        default: String(line)
+        }
+    }
+
     /// The leaves of the reply as text. An error is its code.
     package var flattened: [String] {
         switch self {
@@ -40,6 +52,9 @@ extension RESPValue {
         case .double(let number): [number.replyText]
         case .boolean(let value): [String(value)]
         case .bytes(let bytes): [String(decoding: bytes, as: UTF8.self)]
+        case .encoded(let bytes):
+            String(decoding: bytes, as: UTF8.self).split(separator: "\r\n", omittingEmptySubsequences: false).dropLast()
+                .compactMap(Self.leaf)
         case .push(let frames): frames.joined().flatMap { $0.flattened }
         case .array(let items), .set(let items), .map(let items), .pairs(let items), .nestedMap(let items):
             items.flatMap { $0.flattened }

@@ -164,7 +164,18 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
         emit { world, node in world.wait(.read { body(try? $1.get()) }, .read, on: node, isClient: true) }
     }
 
-    func runScripts(_ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
+    func offload(bytes: Int, _ body: @escaping @Sendable () -> Void) {
+        emit { world, node in
+            world.report.redis[.largeReplies] += 1
+            world.after(world.delay(8), on: node) { _ in body() }
+        }
+    }
+
+    func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
+        emit { world, node in world.after(milliseconds, on: node) { _ in body() } }
+    }
+
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
         emit { world, node in world.after(world.delay(8), on: node) { _ in body(SimpleScripts()) } }
         return true
     }

@@ -28,6 +28,7 @@ extension World {
         }
         if connection.outstanding.count < 3 {
             for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
+            if chance(6), !knobs.isSlow { sendLeaseRenewals(on: connection) }
             // The first packet ends anywhere.
             deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
             deliver(.max, on: connection)
@@ -55,6 +56,7 @@ extension World {
         let (mark, timeout) = ("<\(id)>", pick([0, 30, 150, 150, 400]))
         // Some results are too large for a session's row.
         let value = mark + String(repeating: ".", count: chance(10) && !knobs.isSlow ? 1_100 : 0)
+        let largeReply = mark + String(repeating: ".", count: chance(30) && !knobs.isSlow ? 33_000 : 0)
         let seconds = Double(timeout) / 1_000
         let isWrite = chance(70)
         let choices =
@@ -73,7 +75,7 @@ extension World {
             ]
             : [
                 "GET @s", "GET @s", "GET @s", "GET @t", "LRANGE @b 0 -1", "HGETALL @h", "SMEMBERS @e", "ZCARD @z",
-                "XLEN @x",
+                "XLEN @x", "EVAL GET,@s;GET,@t 1 @ \(mark)", "EVAL_RO GET,@s;GET,@t 1 @ \(largeReply)",
                 "XREAD COUNT 1 BLOCK \(timeout) STREAMS @x 0-\(delay(6))", "ECHO \(id)",
             ]
         var lines = [choices[Int.random(in: choices.indices, using: &random)]]
@@ -172,6 +174,9 @@ extension World {
         }
         if batch.count > 1 { report.redis[.batches] += 1 }
         if batch.traits.contains(.scriptEffects) { report.redis[.scripts] += 1 }
+        // A script without writes is checked as a read.
+        if batch.first.writtenKeys.isEmpty { return true }
+        if try checkLeaseRenewal(batch.first, outcome) { return true }
         if let words = Self.requeue(in: batch.first) {
             note(node, "requeues an element at \(entry.index)")
             report.redis[.requeued] += 1

@@ -25,6 +25,8 @@ public enum RESPValue: Sendable, Equatable {
     case nestedMap([RESPValue])
     /// Consecutive pub/sub frames.
     case push([[RESPValue]])
+    /// A reply in the wire format of its connection; see `preencoded`.
+    case encoded([UInt8])
 
     public static let ok = RESPValue.text("OK")
     public static func string(_ text: String) -> RESPValue { .bytes(Array(text.utf8)) }
@@ -41,6 +43,7 @@ public enum RESPValue: Sendable, Equatable {
         case .error(let text): Self.line("-", text, to: &bytes)
         case .integer(let number): Self.line(":", "\(number)", to: &bytes)
         case .bytes(let value): Self.block("$", value, to: &bytes)
+        case .encoded(let reply): bytes += reply
         case .null: bytes.append(contentsOf: (version < 3 ? "$-1\r\n" : "_\r\n").utf8)
         case .nullArray: bytes.append(contentsOf: (version < 3 ? "*-1\r\n" : "_\r\n").utf8)
         case .array(let values):
@@ -66,6 +69,17 @@ public enum RESPValue: Sendable, Equatable {
             } else {
                 Self.block("=", Array("txt:\(text)".utf8), to: &bytes)
             }
+        }
+    }
+
+    /// Encodes an aggregate now, so that the event loop only copies its bytes.
+    package func preencoded(version: Int) -> RESPValue {
+        switch self {
+        case .array, .set, .map, .pairs, .nestedMap:
+            var bytes: [UInt8] = []
+            encode(to: &bytes, version: version)
+            return .encoded(bytes)
+        default: return self
         }
     }
 
@@ -98,7 +112,7 @@ public enum RESPValue: Sendable, Equatable {
         switch self {
         case .text(let text), .error(let text), .lines(let text): text.utf8.count + 16
         case .integer, .null, .nullArray, .double, .boolean: 16
-        case .bytes(let value): value.count + 16
+        case .bytes(let value), .encoded(let value): value.count + 16
         case .push(let frames): frames.joined().reduce(16) { $0 + $1.payloadBytes }
         case .array(let values), .set(let values), .map(let values), .pairs(let values), .nestedMap(let values):
             values.reduce(16) { $0 + $1.payloadBytes }

@@ -27,12 +27,18 @@ typedef enum {
 /// Opens the base, string, table, math, bit and cjson libraries. Returns NULL and sets errno on failure.
 ///
 /// The global `uninterruptible(f)` wraps a C function that holds locks or memory outside Lua, or is written in Swift.
-/// Limits take effect only after it has returned.
+/// Limits take effect only after it has returned. `limited_decoder(f)` wraps cjson.decode, which a limit can stop.
 flotilla_lua *flotilla_lua_open(flotilla_lua_limits limits, void *context);
 void flotilla_lua_close(flotilla_lua *lua);
 
 lua_State *flotilla_lua_state(flotilla_lua *lua);
 void *flotilla_lua_context(lua_State *state);
+
+/// Starts counting. Then push the arguments, and call flotilla_lua_call.
+void flotilla_lua_begin(flotilla_lua *lua);
+
+/// The limit that the running script has exceeded, or FLOTILLA_LUA_RETURNED. Long uninterruptible work must poll it.
+flotilla_lua_status flotilla_lua_violation(lua_State *state);
 
 /// Like lua_pcall with one result, under the limits. The script cannot catch a violation.
 flotilla_lua_status flotilla_lua_call(flotilla_lua *lua, int arguments);

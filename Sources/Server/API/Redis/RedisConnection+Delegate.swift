@@ -10,7 +10,9 @@ extension RedisConnection: ConnectionDelegate {
         let handler = ServerCommandHandler(
             service, client: id, scheduler.caller, scheduler.conversation.database, budget)
         func later(_ body: @escaping @Sendable () async -> RESPValue) -> RESPValue? {
-            Task { handler.post(await body(), number: number, to: mailbox) }
+            let replies = scheduler.replies
+            let version = number < replies.nextNumber ? replies[number].version : scheduler.conversation.version
+            Task { handler.post(await body().preencoded(version: version), number: number, to: mailbox) }
             return nil
         }
         switch task {

@@ -1,0 +1,61 @@
+internal import Keyspace
+
+/// The work, memory and written bytes of one transaction, including its scripts. It is checked while commands run.
+///
+/// The accounting decides refusals in apply, so changing a charge or a limit needs a cluster version.
+public final class RequestBudget {
+    /// Throws to stop a request that is abandoned or out of time. Apply has none, because it must be deterministic.
+    public typealias Interruption = () throws -> Void
+
+    /// A `CommandBatch` is cut once its transactions and their results have cost this many bytes.
+    public static let batchCostMax: Int = 2 << 20
+    /// The work between two calls of the `Interruption`, in bytes.
+    package static let interruptionInterval: Int = 256 << 10
+    static let rowOverhead: Int = 32
+    /// Writes delay the whole group, while a read occupies only one reader thread.
+    private static let loggedWorkMax: Int = 128 << 20
+    private static let readWorkMax: Int = 1 << 30
+    private static let memoryMax: Int = 2 * Limits.transactionBytesMax
+
+    private let workMax: Int
+    private let interruption: Interruption?
+    private var interruptedAt: Int = 0
+    /// Bytes of records that were loaded or written. They stay in memory.
+    var recordBytes: Int = 0
+    /// Bytes of elements that were scanned or written.
+    var work: Int = 0
+    /// Bytes of elements that were loaded or written.
+    private var memory: Int = 0
+
+    init(isLogged: Bool, interruption: Interruption? = nil) {
+        workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
+        self.interruption = interruption
+    }
+
+    var cost: Int { recordBytes + work }
+    var isExceeded: Bool { recordBytes > Limits.transactionBytesMax || work > workMax || memory > Self.memoryMax }
+
+    func charge(work bytes: Int) throws {
+        work += bytes + Self.rowOverhead
+        guard work <= workMax else {
+            throw CommandRefusal(
+                message: "the command would scan more than the limit of \(workMax) bytes; use a smaller range")
+        }
+        guard work - interruptedAt >= Self.interruptionInterval else { return }
+        interruptedAt = work
+        try interruption?()
+    }
+
+    func charge(memory bytes: Int) throws {
+        memory += bytes + 2 * Self.rowOverhead
+        guard memory > Self.memoryMax else { return }
+        throw CommandRefusal(
+            message:
+                "the command would load or write more than the limit of \(Self.memoryMax) bytes; use a smaller range")
+    }
+
+    func checkRecords(resultBytes: Int = 0) throws {
+        guard recordBytes + resultBytes <= Limits.transactionBytesMax, resultBytes <= Limits.transactionAnswersMax
+        else { throw CommandRefusal.tooLarge }
+    }
+}

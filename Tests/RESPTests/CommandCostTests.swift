@@ -1,0 +1,100 @@
+import FlotillaDataModel
+import Keyspace
+import Testing
+
+/// Counts the bytes that commands read.
+private final class MeteredRows: RowSource {
+    let base = BufferedRows(over: nil, time: 1_000)
+    var bytes = 0
+
+    func time() -> UInt64 { base.now }
+
+    func row(_ key: [UInt8]) throws -> [UInt8]? {
+        let row = try base.row(key)
+        bytes += row?.count ?? 0
+        return row
+    }
+
+    func rows(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
+        let next = try base.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
+        return {
+            let row = try next()
+            self.bytes += row.map { $0.key.count + (keysOnly ? 0 : $0.value.count) } ?? 0
+            return row
+        }
+    }
+}
+
+/// Runs every row of the command table with every argument list below that it accepts, on a large key of every type.
+@Suite struct CommandCostTests {
+    private let rows = MeteredRows()
+    private let keys = ["string", "number", "hash", "list", "set", "zset", "stream"]
+    /// `K` is the large key, and `T` is absent. Add a list here if a new command accepts none.
+    private let argumentLists = """
+        K|K K|K T|T K K|K 0|K 9000|K -9000|K 1|K 0 -1|K 1 1|K 400 600|K 8000000 1|K -inf +inf|K +inf -inf|K - +|K + -|\
+        K 0 COUNT 9000|K ALPHA|K ALPHA STORE T|K BEFORE 500 x|K 0 500|K T 500|K T 0|K T LEFT LEFT|K T LEFT LEFT 0|2 K K|\
+        T 2 K K|T K 0 -1|XOR T K K|K SET u8 8000000 1|1 K LEFT COUNT 900|0 1 K LEFT COUNT 900|1 K MIN COUNT 900|\
+        0 1 K MIN COUNT 900|K MAXLEN 5|K MAXLEN 5 * f v|STREAMS K 0|GROUP g c STREAMS K 0|K g|K g c|K g 5|K new 0|\
+        K g - + 9000|K g d 0 5|K g d 0 0 COUNT 900|K FULL COUNT 0
+        """.split(separator: "|")
+
+    init() throws {
+        let padding = String(repeating: "x", count: 300)
+        var lines = ["setbit string 4000000 1", "set number 1"]
+        for number in 1...1_000 {
+            let item = number == 500 ? "500" : "\(number)\(padding)"
+            lines += ["hset hash \(item) 1", "rpush list \(item)", "sadd set \(item)", "zadd zset 0 \(item)"]
+            lines += ["xadd stream \(number) f \(item)"]
+        }
+        for line in lines + ["xgroup|create stream g 0", "xreadgroup GROUP g c STREAMS stream >"] {
+            let words = line.split(separator: " ").map { String($0) }
+            let spec = try #require(CommandSpec.named(words[0]))
+            let plan = try #require(parse(spec, words[1...]))
+            let execution = try Transaction(plan.commands).execute(on: rows, version: 1, isLogged: true)
+            rows.base.store(execution.keys, execution.rows)
+        }
+    }
+
+    private func parse(_ spec: CommandSpec, _ arguments: some Collection<String>) -> CommandPlan? {
+        let words = spec.name.split(separator: "|").map { Array($0.utf8) } + arguments.map { Array($0.utf8) }
+        guard spec.accepts(wordCount: words.count) else { return nil }
+        return try? ClientCommand(spec, words, in: .keyspace, scripts: nil).plan(seed: 1)
+    }
+
+    /// Returns false if the command returns an error, or does not read the large key.
+    private func check(_ plan: CommandPlan, _ label: Comment) throws -> Bool {
+        var interruptions = 0
+        rows.bytes = 0
+        let execution = try Transaction(plan.commands).execute(on: rows, version: 2, isLogged: true) {
+            interruptions += 1
+        }
+        let read = rows.bytes
+        let records = execution.keys.reduce(0) { $0 + ($1.isChanged ? $1.record?.value.count ?? 0 : 0) }
+        let elements = execution.rows.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
+        // Deleting a collection looks at a fixed number of row keys.
+        #expect(max(read + elements, records) <= execution.cost + 2_048, label)
+        if !label.rawValue.contains("string") {
+            #expect(interruptions >= read / (RequestBudget.interruptionInterval + 2_048), label)
+        }
+        if case .error = plan.reply(execution.outcome.answers[...], 0) { return false }
+        let script = ScriptCall(source: [], keys: [[1]], arguments: [], keyPrefix: [], isReadOnly: false)
+        let recorder = ScriptRecorder(BufferedRows(over: rows, time: rows.time()))
+        let run = try recorder.run(Transaction([script])) { _ in
+            .integer(try recorder.execute(plan.commands, revealsExpiry: false).count)
+        }
+        #expect(run.cost == execution.cost, label)
+        return read > 0
+    }
+
+    /// The rows for `EVAL` access keys only through the other commands, each of which also runs in a script here.
+    @Test func everyCommandIsChargedForTheBytesThatItReadsAndWrites() throws {
+        for spec in CommandSpec.groups.filter({ $0.name != "scripting" }).flatMap({ $0.commands }) + [.listKeys] {
+            var successes = 0
+            for (list, key) in argumentLists.flatMap({ list in keys.map { (list, $0) } }) {
+                let arguments = list.split(separator: " ").map { $0 == "K" ? key : String($0) }
+                if let plan = parse(spec, arguments), try check(plan, "\(spec.name) \(arguments)") { successes += 1 }
+            }
+            #expect(successes > 0, "\(spec.name) accepts none of the argument lists")
+        }
+    }
+}
