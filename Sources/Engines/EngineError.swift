@@ -21,7 +21,7 @@ public enum EngineError: Error, Equatable, Sendable, CustomStringConvertible {
     case poisoned(String)
 
     /// Also where a file system says so only when something is synced.
-    var isForWantOfRoom: Bool {
+    package var isForWantOfRoom: Bool {
         switch self {
         case .noSpace, .io(_, ENOSPC), .io(_, EDQUOT): true
         default: false

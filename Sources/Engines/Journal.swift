@@ -86,8 +86,17 @@
 
         private var freeBytes: UInt64 { shape.freeBytes?() ?? .max }
 
-        /// On a disk that gets full no rows are added: they would need their room later, and deletions give none back.
+        /// On a disk that gets full rows bypass the journal, unless `mustSlice` holds: they would need space later.
         var takesRows: Bool { freeBytes >= 256 << 20 }
+
+        /// The rows that one transaction may place in a quarter of the free space, if each one rewrites two pages.
+        private var placedRowsMax: Int { max(256, Int(freeBytes / (32 << 10))) }
+
+        /// Whether small rows must be placed in slices, because the pages that they rewrite might not fit on the disk.
+        func mustSlice(rows count: Int, bytes: Int) -> Bool {
+            count > 256 && bytes <= min(count << 11, 24 << 20) && fileBytes <= shape.waitingBytes / 2
+                && !takesRows && count > placedRowsMax
+        }
 
         /// The last of a disk is left for votes, deletions and drops.
         var mayBePlacedAtOnce: Bool { !isEmpty && freeBytes >= 8 << 20 }
@@ -186,6 +195,7 @@
         ) {
             var left = due
             if left > 0 { come = 0 }
+            let rowBytesMin = due == 0 || takesRows ? rowBytesMin : max(rowBytesMin, due / placedRowsMax)
             while left > 0, !rows.isEmpty {
                 let placed = placeRun(bytes: left, rowBytesMin: rowBytesMin, by: &batch)
                 (left, owed) = (left - placed, max(0, owed - placed))

@@ -212,9 +212,11 @@
                 rows[released] = nil
                 if journal.mentions(released) { segment.overrule(.deleteToEnd, released, .noValue, .noValue) }
             }
+            let count = rows.values.reduce(batch.operations.count { $0.mayWait }) { $0 + $1.count }
+            let mustSlice = journal.mustSlice(rows: count, bytes: bytes + batch.byteCount)
             // The rows of a large batch don't wait.
-            let isSmall = bytes + batch.byteCount <= 2 * Self.laggingBytesMax
-            let journals = isWorthJournal(rows, with: isSmall ? batch : WriteBatch()) && journal.takesRows
+            let isSmall = mustSlice || bytes + batch.byteCount <= 2 * Self.laggingBytesMax
+            let journals = mustSlice || isWorthJournal(rows, with: isSmall ? batch : WriteBatch()) && journal.takesRows
             var step = Step(batch: batch, isWhole: !(journals && isSmall))
             if journals {
                 Self.add(batch, tag: batches + 1, to: &rows) { !step.isWhole && $0.mayWait }

@@ -170,6 +170,20 @@
             }
         }
 
+        @Test(arguments: kinds) func manyRowsArePlacedInSlicesOnANearlyFullDisk(kind: EngineKind) throws {
+            try withTemporaryDirectory { place in
+                let (engine, family) = (try Self.open(kind, place, freeBytes: 20 << 20), Self.families[0])
+                for family in [family, Self.log] { try engine.createFamily(family) }
+                try engine.write(
+                    Self.batch(4, rows: (0..<50_000).map { (family, $0) }, compacts: true), durability: .logged)
+                #expect(try !Self.rows(Self.journal, in: engine).isEmpty)
+                try engine.compact()
+                #expect(try Self.rows(Self.journal, in: engine).isEmpty)
+                #expect(try Self.rows(family, in: engine).count == 50_000 * 34)
+                try engine.close()
+            }
+        }
+
         @Test(arguments: 1...3) func aSegmentThatHasGoneIsMissed(serial: Int) throws {
             try withTemporaryDirectory { place in
                 let path = try Self.kill(.sqlite, in: place)

@@ -7,7 +7,7 @@
     ///
     /// LMDB syncs every transaction; switching that off (MDB_NOSYNC, MDB_WRITEMAP) may corrupt the file in a system
     /// crash. So a buffered batch waits in an overlay, which every snapshot sees, and joins the next transaction.
-    public final class LMDBEngine: StorageEngine, CompactableEngine {
+    public final class LMDBEngine: StorageEngine, CompactableEngine, FragmentingEngine {
         private struct State {
             var environment: LMDBEnvironment?
             var families: FamilyMap<MDB_dbi> = FamilyMap()
@@ -366,6 +366,12 @@
             let reusable = try (snapshot as? LMDBSnapshot)?.freeBytes() ?? 0
             return EngineStatistics(
                 storageBytes: directoryBytes(path), reusableBytes: reusable, isStalled: false)
+        }
+
+        package func freeExtents() throws(EngineError) -> FreeExtents {
+            guard let snapshot = try snapshot() as? LMDBSnapshot else { throw .closed }
+            defer { snapshot.close() }
+            return try snapshot.freeExtents()
         }
 
         public func compact() throws(EngineError) {

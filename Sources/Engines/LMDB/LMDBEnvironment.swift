@@ -31,8 +31,8 @@
         /// Finished read transactions, to be renewed: cheaper than new ones.
         private let idle = Mutex<[UnsafeSendablePointer]>([])
         private static let idleMax = 16
-        /// Open snapshots, numbered in the order in which they began.
-        private let readers = Mutex<(next: UInt64, open: Set<UInt64>)>((1, []))
+        /// Open snapshots, numbered in the order in which they began, with the transactions that they see.
+        private let readers = Mutex<(next: UInt64, open: [UInt64: Int])>((1, [:]))
         private static let databasesMax: UInt32 = 8192
         struct UnsafeSendablePointer: @unchecked Sendable { let value: OpaquePointer }
 
@@ -135,8 +135,27 @@
             let code = mdb_txn_commit(transaction)
             // A write that comes out short is an I/O error to LMDB, and a full disk is what cuts writes short. Nothing
             // of the transaction counts, and the ones before are synced, so it may be tried again.
-            if code == EIO, isFull { throw .noSpace(place: "\(path): commit") }
+            if code == ENOSPC || code == EIO && isFull {
+                truncateUncommittedPages()
+                throw .noSpace(place: "\(path): commit")
+            }
             try lmdbCheck(code, "\(path): commit")
+        }
+
+        var pageCount: Int {
+            var info = MDB_envinfo()
+            mdb_env_info(raw, &info)
+            return info.me_last_pgno + 1
+        }
+
+        /// A commit that ran out of space has filled the disk with pages that nothing refers to.
+        private func truncateUncommittedPages() {
+            var (statistics, file, descriptor) = (MDB_stat(), stat(), CInt(-1))
+            guard mdb_env_stat(raw, &statistics) == 0, mdb_env_get_fd(raw, &descriptor) == 0,
+                fstat(descriptor, &file) == 0
+            else { return }
+            let committedBytes = pageCount * Int(statistics.ms_psize)
+            if file.st_size > committedBytes { _ = ftruncate(descriptor, committedBytes) }
         }
 
         private static let fullBytes: UInt64 = 1 << 20
@@ -149,17 +168,20 @@
 
         /// The number that the next snapshot gets; every open one has a lower number.
         var nextReader: UInt64 { readers.withLock { $0.next } }
-        var oldestReader: UInt64 { readers.withLock { $0.open.min() ?? .max } }
+        var oldestReader: UInt64 { readers.withLock { $0.open.keys.min() ?? .max } }
+        /// Pages that later transactions have freed are still in use.
+        var oldestReadTransaction: Int { readers.withLock { $0.open.values.min() ?? .max } }
 
         /// `serial` is the snapshot's number.
         func beginReading() throws(EngineError) -> (raw: OpaquePointer, id: Int, serial: UInt64) {
             let raw = try takeTransaction()
+            let id = mdb_txn_id(raw)
             let serial = readers.withLock { readers in
                 defer { readers.next += 1 }
-                readers.open.insert(readers.next)
+                readers.open[readers.next] = id
                 return readers.next
             }
-            return (raw, mdb_txn_id(raw), serial)
+            return (raw, id, serial)
         }
 
         private func takeTransaction() throws(EngineError) -> OpaquePointer {
@@ -175,7 +197,7 @@
 
         func endReading(_ transaction: OpaquePointer, serial: UInt64) {
             mdb_txn_reset(transaction)
-            readers.withLock { _ = $0.open.remove(serial) }
+            readers.withLock { $0.open[serial] = nil }
             let isKept = idle.withLock { idle in
                 guard idle.count < Self.idleMax else { return false }
                 idle.append(UnsafeSendablePointer(value: transaction))

@@ -71,21 +71,56 @@
 
         /// Bytes of pages on LMDB's free list: database 0, whose values are lists of page numbers after their count.
         func freeBytes() throws(EngineError) -> UInt64 {
+            var count = 0
+            let pageBytes = try visitFreeList { _, pages in count += pages.count / 8 }
+            return UInt64(count * pageBytes)
+        }
+
+        func freeExtents() throws(EngineError) -> FreeExtents {
+            let oldest = environment.oldestReadTransaction
+            // One bit per page. The last bit stays clear, and ends the last run.
+            let pageCount = environment.pageCount
+            var bitmap = [UInt64](repeating: 0, count: pageCount / 64 + 1)
+            let pageBytes = try visitFreeList { freedBy, pages in
+                guard freedBy <= oldest else { return }
+                for offset in stride(from: 0, to: pages.count, by: 8) {
+                    let page = pages.loadUnaligned(fromByteOffset: offset, as: Int.self)
+                    if page >= 0, page < pageCount { bitmap[page / 64] |= 1 << (page % 64) }
+                }
+            }
+            var (extents, run) = (FreeExtents(pageBytes: pageBytes), 0)
+            for word in bitmap where word != 0 || run > 0 {
+                for bit in 0..<64 {
+                    if word >> bit & 1 == 1 {
+                        run += 1
+                    } else if run > 0 {
+                        extents.runs[exchange(&run, with: 0), default: 0] += 1
+                    }
+                }
+            }
+            return extents
+        }
+
+        /// Visits the 8-byte numbers of the pages that each transaction has freed. Returns the page size.
+        private func visitFreeList(_ body: (_ transaction: Int, _ pages: UnsafeRawBufferPointer) -> Void)
+            throws(EngineError) -> Int
+        {
             if isClosed.load(ordering: .relaxed) { throw .closed }
             var statistics = MDB_stat()
             try lmdbCheck(mdb_stat(transaction, 0, &statistics), "free list")
             var cursor: OpaquePointer?
             try lmdbCheck(mdb_cursor_open(transaction, 0, &cursor), "free list")
             defer { mdb_cursor_close(cursor) }
-            var pages: UInt64 = 0
-            var key = MDB_val()
-            var value = MDB_val()
+            var (key, value) = (MDB_val(), MDB_val())
             while mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == MDB_SUCCESS {
-                guard value.mv_size >= 8 else { continue }
+                guard key.mv_size == 8, value.mv_size >= 8 else { continue }
                 // A damaged count is a wrong figure, not a reason to stop.
-                pages &+= value.buffer.loadUnaligned(as: UInt64.self)
+                let count = min(Int(clamping: value.buffer.loadUnaligned(as: UInt64.self)), value.mv_size / 8 - 1)
+                body(
+                    key.buffer.loadUnaligned(as: Int.self),
+                    UnsafeRawBufferPointer(rebasing: value.buffer[8..<8 + 8 * count]))
             }
-            return pages &* UInt64(statistics.ms_psize)
+            return Int(statistics.ms_psize)
         }
 
         func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
