@@ -30,7 +30,7 @@ package protocol GroupReplica: AnyObject, Sendable {
     var address: String { get }
     var isLeader: Bool { get }
     var time: GroupTime? { get }
-    var isShortOfSpace: Bool { get }
+    var space: SpaceAccount { get }
     /// A cached lower bound on `activeVersion`.
     var knownVersion: ClusterVersion { get }
     var activeVersion: ClusterVersion { get }

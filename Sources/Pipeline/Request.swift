@@ -48,6 +48,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var isClientPop: Bool = false
     /// How `OpenWork` counts it until its response.
     @exclusivity(unchecked) var kind: OpenWork.Kind = .request
+    /// Its share of the `SpaceLedger`, until its result.
+    @exclusivity(unchecked) var reservedBytes: Int = 0
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 

@@ -8,7 +8,9 @@ extension KvError {
     static let controllerHasNoKeys: KvError = KvError(
         .unavailable, "a controller node stores no keys; use a group node, or set `forward` in the request")
     static let diskFull: KvError = KvError(
-        .noSpace, "the leader's disk is nearly full and accepts only deletes; free disk space")
+        .noSpace, "a replica's disk is nearly full, and this write does not fit; delete keys or free disk space")
+    static let diskBusy: KvError = KvError(
+        .busy, "disk space is low, and other writes are in flight; retry later", retryAfterMilliseconds: 20)
     static let notForwardable: KvError = KvError(
         .failedPrecondition, "this request cannot be forwarded; send it to the leader")
     package static let overloaded: KvError = KvError(
@@ -60,6 +62,7 @@ extension RequestPipeline {
                 open a shorter one
                 """, logTime: logTime)
         case .busy(let why): KvError(.busy, why, retryAfterMilliseconds: 50)
+        case .noSpace(let size): error(lacking: size)
         case .invalid(let why): KvError(.invalidArgument, why)
         }
     }

@@ -110,6 +110,7 @@ public struct ReplicaDriver: Sendable {
     private var sizeFloor: LogIndex = 0
     /// `appliedBytesTotal` at the last compaction.
     private var compactedBytes = 0
+    private var logBytesLimit: Int = .max
     private var logHeldUntil: Milliseconds = 0
     /// `appliedBytesTotal` when the hold started.
     private var logHeldFromBytes: Int = 0
@@ -345,6 +346,9 @@ public struct ReplicaDriver: Sendable {
         logHeldUntil = now + duration
     }
 
+    /// Retains less than `retainedBytes` to save disk space. A leader still keeps the entries that a member lacks.
+    package mutating func limitLog(toBytes bytes: Int) { logBytesLimit = bytes }
+
     /// The snapshot at `index` was accepted, or, without an index, failed.
     public mutating func snapshotEnded(to peer: ReplicaID, index: LogIndex?) {
         // An accepted snapshot keeps the log after it until the follower has caught up: see `nextCompaction`.
@@ -562,7 +566,9 @@ public struct ReplicaDriver: Sendable {
         }
         let base = core.log.base.index
         var floor = core.applied > configuration.retainedEntries ? core.applied - configuration.retainedEntries : 0
-        while let mark = sizeMarks.first, appliedBytesTotal - mark.bytes > configuration.retainedBytes {
+        var freedBytes = 0
+        while let mark = sizeMarks.first, !retains(mark) {
+            if sizeMarks.count > 1 { freedBytes += sizeMarks[1].bytes - mark.bytes }
             sizeFloor = mark.index
             sizeMarks.removeFirst()
         }
@@ -583,10 +589,17 @@ public struct ReplicaDriver: Sendable {
         let isMuch =
             floor - min(base, floor) > min(configuration.retainedEntries / 4, 512)
             || appliedBytesTotal - compactedBytes > min(configuration.retainedBytes / 4, 1 << 20)
+            || freedBytes > 1 << 20
         guard floor > base, isMuch, let term = core.log.term(at: floor) else { return nil }
         compactedBytes = appliedBytesTotal
         core.compact(through: floor)
         return LogPosition(index: floor, term: term)
+    }
+
+    private func retains(_ mark: (index: LogIndex, bytes: Int)) -> Bool {
+        let laterBytes = appliedBytesTotal - mark.bytes
+        guard laterBytes <= configuration.retainedBytes else { return false }
+        return laterBytes <= logBytesLimit || core.isLeader && core.progress.values.contains { $0.match < mark.index }
     }
 
     private mutating func collectReads(_ output: RaftCore.Output, _ effects: inout Effects) {

@@ -1,6 +1,7 @@
 import FlotillaClientCore
 import FlotillaPipeline
 import FlotillaRESP
+import FlotillaSharding
 import Keyspace
 import Testing
 
@@ -108,12 +109,12 @@ import Testing
     }
 
     @Test func aRequeueWaitsForDiskSpace() throws {
-        node.isShortOfSpace = true
+        try node.reportSpace(.removalsOnly)
         client.send("LPOP a")
         client.close()
         try node.settle()
         #expect(try other.run("LLEN a") == ["2"])
-        node.isShortOfSpace = false
+        try node.reportSpace()
         _ = node.pipeline.tick()
         try node.settle()
         #expect(try other.run("LRANGE a 0 -1") == ["1 2 3"] && node.losses.isEmpty)

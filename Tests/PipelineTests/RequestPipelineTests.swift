@@ -113,7 +113,7 @@ import Testing
     @Test func aFullDiskAcceptsOnlyDeletes() throws {
         let node = try TestNode()
         try node.put("a", "1")
-        node.isShortOfSpace = true
+        try node.reportSpace(.removalsOnly)
         let replies = try TestConnection(node).run("DEL a|SET a 1|EVAL SET,a,1 1 a|EVAL GET,a 1 a")
         #expect(replies == ["1", "noSpace", "noSpace", "nil"])
     }

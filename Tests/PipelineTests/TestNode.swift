@@ -21,7 +21,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     let layout: GroupLayout
     let address = "here"
     let mayThrottle = false
-    var (isLeader, isShortOfSpace, canRunScripts) = (true, false, true)
+    var (isLeader, canRunScripts) = (true, true)
+    let space = SpaceAccount(id: ReplicaID(1))
     var knownVersion: ClusterVersion
     let activeVersion: ClusterVersion
     var confirmsScripts = true
@@ -89,6 +90,15 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func advance(milliseconds: UInt64) {
         wallTime += milliseconds
         nanoseconds += milliseconds * 1_000_000
+    }
+
+    func reportSpace(_ level: SpaceReport.Level = .normal, budget: Int = 1 << 20, rowBytesMax: Int? = nil) throws {
+        let expanded = try GroupReader(layout, in: snapshot()).expandedBytes()
+        let report = SpaceReport(level, budgetBytes: budget, rowBytesMax: rowBytesMax, applied: appliedIndex)
+        space.withLedger {
+            $0.mark(commit: appliedIndex, released: $0.released, expanded: expanded, voters: [ReplicaID(1)])
+            $0.record(report, of: ReplicaID(1), now: 0)
+        }
     }
 
     /// Runs the tasks that are queued now.

@@ -9,8 +9,6 @@ internal import RaftLog
 final class ScriptRound {
     static let millisecondsMax: UInt64 = 20
     private static let bytesMax: Int = 4 << 20
-    /// Even a script that only reads needs space for its log entry.
-    private static let fullDiskBytesMax: Int = 64 << 10
 
     let pipeline: RequestPipeline
     let interpreter: any ScriptInterpreter
@@ -43,13 +41,8 @@ final class ScriptRound {
             let effects = CommandBatch(logged)
             if let error = effects.first.validationError { throw CommandRefusal(message: error) }
             if let error = pipeline.versionError(effects.first) { throw error }
-            if group.isShortOfSpace,
-                effects.traits.contains(.addsData) || effects.payloadBytes > Self.fullDiskBytesMax
-            {
-                throw KvError.diskFull
-            }
+            proposal.entries.append(try pipeline.reserveEntry(effects: effects, for: request, in: group))
             proposal.attempts.append((job, effects))
-            proposal.entries.append(GroupCommand.execute(effects, request.session).proposal)
             // Other commands of a MULTI may return large values.
             bytes += effects.payloadBytes + (effects.traits.contains(.returnsValues) ? Self.bytesMax / 16 : 0)
         } catch let refusal as KeyRefusal {

@@ -2,7 +2,7 @@ internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import Keyspace
 
-/// Admit stage: deadline, limits, cluster version, disk space and migration throttling.
+/// Admit stage: deadline, limits, cluster version and migration throttling.
 extension RequestPipeline {
     /// The throttle admits a request as a whole, so a larger batch would overshoot it.
     private static let throttledBatchBytesMax: Int = 64 << 10
@@ -11,7 +11,7 @@ extension RequestPipeline {
         if request.caller.isGone { return .dropped }
         if let error = checkLimits(request) { return error }
         // The owner checks its own state for a forwarded request.
-        guard request.routing != .remote, let group else { return nil }
+        guard request.routing != .remote, group != nil else { return nil }
         if request.isRead {
             // Reads of collections have always worked before version 3, where they find nothing.
             return request.checkTransactions {
@@ -19,7 +19,7 @@ extension RequestPipeline {
                     ? versionError($0) : nil
             }
         }
-        return checkVersion(request) ?? checkSpace(request, in: group)
+        return checkVersion(request)
     }
 
     private func checkLimits(_ request: Request) -> KvError? {
@@ -60,11 +60,6 @@ extension RequestPipeline {
             request.operation = .execute(CommandBatch(Transaction(released)))
         }
         return nil
-    }
-
-    private func checkSpace(_ request: Request, in group: any GroupReplica) -> KvError? {
-        guard group.isShortOfSpace, group.isLeader else { return nil }
-        return request.checkTransactions { $0.traits.contains(.addsData) ? .diskFull : nil }
     }
 
     /// Slows down writes to a shard that is being copied. Returns false if the request is routed later, or was refused.

@@ -7,15 +7,24 @@ internal import RaftLog
 /// Propose stage: appends a write to the Raft log and interprets the state machine's result.
 extension RequestPipeline {
     /// Returns false if the request is queued.
-    func propose(_ request: Request, to group: any GroupReplica, in submission: inout Submission) -> Bool {
+    func propose(
+        _ request: Request, to group: any GroupReplica, expansions: [WriteSize]? = nil, in submission: inout Submission
+    ) -> Bool {
         let entry: [UInt8]
         var returnsValues: Bool = false
         switch request.operation {
         case .execute where request.single?.traits.contains(.script) == true:
             startScripts(of: request, in: group)
             return false
+        case .execute(let batch) where expansions == nil && needsDryRun(batch, in: group):
+            submit(&submission)
+            proposeAfterDryRun(batch, for: request, to: group)
+            return false
         case .execute(let batch):
-            entry = GroupCommand.execute(batch, request.session).proposal
+            do { entry = try reserveEntry(batch, for: request, expansions: expansions, in: group) } catch {
+                reroute(request, after: error)
+                return !error.code.isTransient
+            }
             returnsValues = batch.traits.contains(.returnsValues)
         case .closeSession(let shard, let token): entry = GroupCommand.closeSession(shard, token: token).proposal
         case .clear(let shard, let key): entry = GroupCommand.clear(shard, after: key).proposal

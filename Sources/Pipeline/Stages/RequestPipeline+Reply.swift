@@ -4,6 +4,7 @@ internal import Keyspace
 /// Reply stage. It counts first, so that a client finds its request in the metrics. The owner counts a forwarded request.
 extension RequestPipeline {
     func reply(to request: Request, _ result: KvResponse.Result) {
+        releaseSpace(of: request)
         let error: KvError? = if case .failed(let error) = result { error } else { nil }
         if request.routing != .remote { group?.count(request, executed: 1, error: error) }
         request.sink.send(KvResponse(id: request.id, request.sessionMask.map { unmask(result, $0) } ?? result))
@@ -11,6 +12,7 @@ extension RequestPipeline {
     }
 
     func reply(to request: Request, executed outcome: CommandOutcome) {
+        releaseSpace(of: request)
         let count = request.single != nil ? 1 : request.batch?.executedCount(results: outcome.answers.count) ?? 1
         group?.count(request, executed: count, error: nil)
         request.sink.send(outcome, for: request.id)

@@ -140,5 +140,6 @@ enum ReplicaInput: Sendable {
     case install(SnapshotInstall)
     case expedite
     case holdLog(Milliseconds)
+    case limitLog(bytes: Int)
     case tick
 }

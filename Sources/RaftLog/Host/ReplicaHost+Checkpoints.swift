@@ -31,6 +31,9 @@ extension ReplicaHost {
     /// See `ReplicaDriver.holdLog`.
     package func holdLog(for duration: Milliseconds) { post(.holdLog(duration)) }
 
+    /// See `ReplicaDriver.limitLog`.
+    package func limitLog(toBytes bytes: Int) { leave([.limitLog(bytes: bytes)]) }
+
     /// Keeps the log from the applied index on, for a member that is about to receive a snapshot.
     package func retainLog(for member: ReplicaID) {
         post(.snapshotStarted(to: member, LogPosition(index: status.applied, term: 0)))

@@ -135,6 +135,7 @@ extension ReplicaHost: HostedGroup {
         case .install(let snapshot): driver.install(snapshot, now: now)
         case .staged: driver.staged()
         case .holdLog(let duration): driver.holdLog(for: duration, now: now)
+        case .limitLog(let bytes): driver.limitLog(toBytes: bytes)
         case .expedite: driver.tick(now: now)
         // Every round looks at the time.
         case .tick: break

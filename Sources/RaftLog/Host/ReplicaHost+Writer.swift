@@ -143,15 +143,18 @@ extension ReplicaHost {
         }
     }
 
-    /// A full disk is not the end: nothing was written, and it is tried again until there is room or the host
-    /// stops. Meanwhile the driver, whose writes don't complete, gives leadership up by itself.
+    /// Proposals wait for this many retries, about 10 s.
+    private static var awaitedRetriesMax: Int { 50 }
+
+    /// Retries a write that found no space, because committed entries cannot be skipped. The observer reclaims space
+    /// meanwhile, and the driver gives up leadership if the others can continue.
     private func whenThereIsRoom<Result>(_ body: () throws(EngineError) -> Result) throws(EngineError) -> Result {
-        var wasFull = false
-        defer { if wasFull { loop.isOutOfRoom.store(false, ordering: .relaxed) } }
+        var retries = 0
+        defer { if retries > 0 { loop.isOutOfRoom.store(false, ordering: .relaxed) } }
         while true {
             do throws(EngineError) {
                 let result = try body()
-                if wasFull { published.withLock { $0.condition = nil } }
+                if retries > 0 { published.withLock { $0.condition = nil } }
                 return result
             } catch {
                 guard !waiters.withLock({ $0.isStopped }) else { throw error }
@@ -163,7 +166,10 @@ extension ReplicaHost {
                 default: throw error
                 }
                 published.withLock { $0.condition = error }
-                wasFull = true
+                retries += 1
+                if retries > Self.awaitedRetriesMax {
+                    for proposal in waiters.withLock({ $0.takeProposals() }) { proposal.fail(.unknown) }
+                }
                 usleep(200_000)
             }
         }

@@ -43,6 +43,7 @@ final class Node<Machine: StateMachine>: Sendable {
     private let spaceTask: Task<Void, Never>
     private let pacerTask: Task<Void, Never>
     private let probeTask = Mutex<Task<Void, Never>?>(nil)
+    private let spaceWatchTask: Mutex<Task<Void, Never>?> = Mutex(nil)
     private let reliefTask = Mutex<Task<Void, Never>?>(nil)
     /// Ends with the node's failure.
     private let end: (stream: AsyncStream<Never>, continuation: AsyncStream<Never>.Continuation) =
@@ -130,7 +131,7 @@ final class Node<Machine: StateMachine>: Sendable {
         calls = PeerCalls(security: options.outgoing)
         consistencyCalls = ConsistencyCalls(security: options.outgoing)
         links = PeerLinks(gid: options.gid, ownAddress: options.address, security: options.outgoing, log: log)
-        let space = SpaceGuard(directory, engine, log: log)
+        let space = SpaceGuard(directory, engine, id: id, log: log)
         self.space = space
         let metrics = NodeMetrics()
         self.metrics = metrics
@@ -140,7 +141,7 @@ final class Node<Machine: StateMachine>: Sendable {
         self.exports = exports
         let staging = directory.staging
         spaceTask = Task {
-            await space.run {
+            await space.reclaim {
                 exports.removeKept()
                 staging.removeLeftovers(but: [])
             }
@@ -319,6 +320,7 @@ final class Node<Machine: StateMachine>: Sendable {
             configuration: configuration, loop: loop, layout: layout, machine: makeMachine(), id: id,
             incarnation: incarnation, seed: .random(in: .min ... .max), transport: self,
             observe: { [weak self] event in self?.observe(event) })
+        measureSpace(host)
         isRunning = state.withLock { state in
             if !state.core.isEnded { (state.loop, state.host) = (loop, host) }
             return !state.core.isEnded
@@ -330,13 +332,13 @@ final class Node<Machine: StateMachine>: Sendable {
             await probe.run { [weak self] in
                 self?.fellows ?? []
             } ask: { [weak self] member in
-                guard let self else { return nil }
-                return await identify(address(of: member))
+                await self?.probe(member)
             } unsupported: { [weak self] in
                 self?.reportUnsupportedPeers($0)
             }
         }
         probeTask.withLock { $0 = task }
+        spaceWatchTask.withLock { $0 = Task { await watchSpace(of: host) } }
         let relief = Task { [weak self] in
             while !Task.isCancelled {
                 try? await Task.sleep(for: .seconds(1))
@@ -454,6 +456,7 @@ final class Node<Machine: StateMachine>: Sendable {
         state.withLock { $0.loop }?.stop()
         links.stop()
         spaceTask.cancel()
+        spaceWatchTask.withLock { $0 }?.cancel()
         pacerTask.cancel()
         probeTask.withLock { $0 }?.cancel()
         reliefTask.withLock { $0 }?.cancel()

@@ -15,6 +15,7 @@ struct Identified: Sendable {
     var clusterID: [UInt8]
     /// Its disk is nearly full.
     var isShortOfSpace: Bool
+    var space: SpaceReport
     var declinesLeadership: Bool
     /// Which committed entry it can't apply for want of a shard; 0: none.
     var blockedAt: LogIndex
@@ -76,7 +77,8 @@ struct PeerCalls: Sendable {
         let record = response.bootstrap.isEmpty ? nil : try? BootstrapRecord(encoded: response.bootstrap.array)
         return Identified(
             id: ReplicaID(response.id), clusterID: response.clusterID.array,
-            isShortOfSpace: response.shortOfSpace, declinesLeadership: response.declinesLeadership,
+            isShortOfSpace: response.shortOfSpace, space: SpaceReport(of: response),
+            declinesLeadership: response.declinesLeadership,
             blockedAt: response.blockedAt, wasMember: response.wasMember,
             formats: response.formats, newestVersion: ClusterVersion(newestOf: response), cluster: response.cluster,
             answer: BootstrapCore.Answer(incarnation: found, record: record))

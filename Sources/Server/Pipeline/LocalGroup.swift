@@ -17,12 +17,14 @@ final class LocalGroup: GroupReplica {
     let waitLinks: RelayLinks
     // Copies that save the hot path a lookup in the generic `node`.
     let layout: GroupLayout
+    let space: SpaceAccount
     private let (metrics, fence, integrity): (NodeMetrics, NodeFence, ReplicaIntegrity)
     private let scriptThreads: (writing: ScriptThread, reading: ScriptThread) = (ScriptThread(), ScriptThread())
 
     init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
         (self.node, self.source, self.target) = (node, source, target)
         (layout, metrics, fence, integrity) = (node.layout, node.metrics, node.fence, node.integrity)
+        space = node.space.account
         waitLinks = node.makeRelayLinks()
     }
 
@@ -30,7 +32,6 @@ final class LocalGroup: GroupReplica {
     var address: String { node.options.address }
     var isLeader: Bool { node.host?.status.role == .leader }
     var time: GroupTime? { node.host?.time }
-    var isShortOfSpace: Bool { node.space.isShort }
     var knownVersion: ClusterVersion { node.knownVersion }
     var activeVersion: ClusterVersion { (try? node.activeVersion()) ?? knownVersion }
     var mayThrottle: Bool { source.maySlow }

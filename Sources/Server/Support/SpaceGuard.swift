@@ -1,114 +1,137 @@
 internal import Engines
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Logging
 internal import RaftHost
+internal import RaftLog
 internal import Synchronization
 
-/// Keeps a node from filling its disk to the last byte.
+/// Measures a node's disk for write admission and transfers, and reclaims space when little is left.
 ///
-/// With little room left new values are refused and deletes are still taken. If the disk fills up nevertheless (others
-/// write to it too), a reserve is given up, which lets deletes through; it is set aside anew once there is room.
+/// Part of the recovery space is a reserve file, so that other programs cannot take it.
 package final class SpaceGuard: Sendable {
-    /// Below this puts are refused. What is on its way needs room too, and so does the engine's own work.
-    private let lowBytes: UInt64
-    /// Above this they are taken again, and the reserve is made.
-    private let enoughBytes: UInt64
-    /// Between looks when room is short, in milliseconds.
+    private struct State {
+        var gauge: SpaceGauge
+        var report: SpaceReport?
+        var hasFailedWrite: Bool = false
+    }
+
+    /// Between measurements, in milliseconds.
     private static let pauseMin: UInt64 = 200
     private static let pauseMax: UInt64 = 1_000
-    /// No disk is filled faster, in a millisecond.
+    /// The most that a disk writes in a millisecond.
     private static let fillBytes: UInt64 = 4 << 20
+    /// Snapshots and other files can free space without a write, so an idle node compacts too, but less often.
+    private static let idleCompactionRounds: Int = 5
 
     private let directory: NodeDirectory
     private let engine: any StorageEngine
     private let log: Logger
-    private let short = Atomic<Bool>(false)
+    /// The gauge's floor, without the reserve file.
+    private let lowBytes: UInt64
+    private let state: Mutex<State>
+    let account: SpaceAccount
     /// For transfers.
     let room: DiskRoom
-    private let shortages = Mutex(Shortages())
+    private let shortages: Mutex<Shortages> = Mutex(Shortages())
 
-    init(_ directory: NodeDirectory, _ engine: any StorageEngine, log: Logger) {
-        self.directory = directory
-        self.engine = engine
-        self.log = log
-        let lowBytes = NodeDirectory.reserveBytes + engine.capabilities.headroomBytes
+    init(_ directory: NodeDirectory, _ engine: any StorageEngine, id: ReplicaID, log: Logger) {
+        (self.directory, self.engine, self.log) = (directory, engine, log)
+        let gauge = SpaceGauge(headroomBytes: Int(engine.capabilities.headroomBytes))
+        let lowBytes = UInt64(gauge.floorBytes) - NodeDirectory.reserveBytes
         self.lowBytes = lowBytes
+        state = Mutex(State(gauge: gauge))
+        account = SpaceAccount(id: id)
         room = DiskRoom { Self.room(directory, beside: lowBytes) }
-        enoughBytes = lowBytes + 2 * NodeDirectory.reserveBytes
         directory.makeReserve()
     }
 
-    /// New values should be refused.
-    var isShort: Bool { short.load(ordering: .relaxed) }
+    var gauge: SpaceGauge { state.withLock { $0.gauge } }
+    /// The latest measurement.
+    var report: SpaceReport? { state.withLock { $0.report } }
+    /// This replica has no space for new data.
+    var isShort: Bool { gauge.level != .normal }
 
-    /// Whether there is room for more at all.
+    // MARK: - Transfers
+
     var hasRoom: Bool { Self.room(directory, beside: lowBytes).map { $0 > 0 } ?? true }
 
     private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
         directory.freeBytes.map { $0 - min($0, lowBytes) }
     }
 
-    /// An offer was refused that would have taken so many bytes.
+    /// Records that an export of this size was refused.
     func noteShortage(of what: ExportQuestion, taking bytes: UInt64) {
         shortages.withLock { $0.note(what, takes: bytes, now: HostClock.monotonic()) }
     }
 
-    /// Why nobody is to be asked for it now; `nil`: it may fit.
+    /// The reason not to request the export now, or `nil` if it may fit.
     func obstacle(to what: ExportQuestion) -> String? {
         let left = room.promise { ($0, 0) }.result
         return shortages.withLock { $0.obstacle(to: what, room: left, now: HostClock.monotonic()) }
     }
 
-    /// A write found no room. Called from the thread that will try again.
-    func noteFull() {
-        directory.releaseReserve()
-        set(true)
-    }
+    // MARK: - Measuring
 
-    /// How often the engine is asked to give back what deletes have freed, while room is short, in rounds.
-    private static let compactionRounds = 25
-
-    /// Until the next look, in milliseconds: a disk that is far from full can't be full soon.
+    /// The time until the next measurement, in milliseconds.
     package static func pause(free: UInt64, enough: UInt64) -> UInt64 {
         min(max(pauseMin, (free - min(free, enough)) / fillBytes), pauseMax)
     }
 
-    /// - Parameter makeRoom: removes what can be done without.
-    func run(makeRoom: @Sendable () -> Void) async {
-        var (round, pause) = (0, Self.pauseMin)
-        while !Task.isCancelled {
-            try? await Task.sleep(for: .milliseconds(Int64(pause)))
-            pause = Self.pauseMin
-            round += 1
-            if isShort, round % Self.compactionRounds == 0 {
-                // Compacting takes room before it gives room.
-                directory.releaseReserve()
-                let engine = engine
-                do { try await offload { try engine.compact() } } catch { log.warning("compacting: \(error)") }
-            }
-            guard let free = directory.freeBytes else { continue }
-            if free >= enoughBytes {
-                directory.makeReserve()
-                set(false)
-                pause = Self.pause(free: free, enough: enoughBytes)
-                continue
-            }
-            makeRoom()
-            // Files that don't shrink hold room for new rows all the same.
-            let engine = engine
-            let reusable = (try? await offload { try engine.statistics().reusableBytes }) ?? 0
-            if free + reusable < lowBytes { set(true) } else if free + reusable >= enoughBytes { set(false) }
+    /// It blocks. Only one caller may measure at a time.
+    func measure(applied: LogIndex, isStalled: Bool) -> SpaceReport {
+        var gauge = gauge
+        let wasShort = gauge.level != .normal
+        var sample = SpaceGauge.Sample(freeBytes: freeBytes)
+        sample.isStalled = isStalled
+        if gauge.isLimited(freeBytes: sample.freeBytes) {
+            sample.engine = try? engine.statistics()
+            sample.extents = try? (engine as? any FragmentingEngine)?.freeExtents()
         }
+        let report = gauge.report(sample, applied: applied)
+        state.withLock { ($0.gauge, $0.report) = (gauge, report) }
+        if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
+        if report.level != .normal, !wasShort {
+            log.error("the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed")
+        }
+        return report
     }
 
-    private func set(_ isShort: Bool) {
-        guard short.exchange(isShort, ordering: .relaxed) != isShort else { return }
-        if isShort {
-            log.error(
-                "the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed"
-            )
-        } else {
-            log.info("disk space is available again in \(directory.path)")
+    private var freeBytes: Int {
+        let free = min(directory.freeBytes ?? .max, UInt64(SpaceReport.unlimitedBytes))
+        return Int(free + (directory.hasReserve ? NodeDirectory.reserveBytes : 0))
+    }
+
+    // MARK: - Reclaiming
+
+    /// A write found no space. Called by the thread that will retry it.
+    func noteFull() {
+        directory.releaseReserve()
+        state.withLock { $0.hasFailedWrite = true }
+    }
+
+    /// Returns when the task is cancelled.
+    ///
+    /// - Parameter removeSpareFiles: removes cached exports and leftovers.
+    func reclaim(removeSpareFiles: @Sendable () -> Void) async {
+        var (compactedAt, idleRounds): (LogIndex?, Int) = (nil, 0)
+        while (try? await Task.sleep(for: .seconds(1))) != nil {
+            let needsReserve = state.withLock { exchange(&$0.hasFailedWrite, with: false) } || isShort
+            guard needsReserve || gauge.wantsCompaction else {
+                directory.makeReserve()
+                continue
+            }
+            removeSpareFiles()
+            idleRounds += 1
+            guard report?.applied != compactedAt || needsReserve && idleRounds >= Self.idleCompactionRounds else {
+                continue
+            }
+            (compactedAt, idleRounds) = (report?.applied, 0)
+            // A compaction takes space before it frees any.
+            if needsReserve { directory.releaseReserve() }
+            do { try await offloadLong { [engine] in try engine.compact() } } catch {
+                log.warning("compacting: \(error)")
+            }
         }
     }
 }

@@ -149,9 +149,10 @@ public enum GroupCommand: Sendable, Equatable {
         }
     }
 
-    private func encoded(behind first: UInt8?) -> [UInt8] {
+    private func encoded(behind first: UInt8?, within allowance: WriteAllowance? = nil) -> [UInt8] {
         var writer = ByteWriter(reserving: room)
         if let first { writer.byte(first) }
+        allowance?.encode(to: &writer)
         func epoch(_ tag: UInt8, _ value: ShardEpoch) {
             writer.byte(tag)
             writer.varint(value.shard.index)
@@ -219,14 +220,22 @@ public enum GroupCommand: Sendable, Equatable {
     static let versioned: UInt8 = 20
 
     /// As it is proposed to the log.
-    public var proposal: [UInt8] {
+    public var proposal: [UInt8] { proposal(within: nil) }
+
+    /// An allowance needs cluster version 4, and applies only to `execute`.
+    package func proposal(within allowance: WriteAllowance?) -> [UInt8] {
         switch self {
-        case .execute: encoded(behind: Self.versioned)
+        case .execute: encoded(behind: Self.versioned, within: allowance)
         default: encoded
         }
     }
 
     public init(encoded: [UInt8]) throws(CodingError) {
+        var allowance: WriteAllowance?
+        try self.init(encoded: encoded, allowance: &allowance)
+    }
+
+    package init(encoded: [UInt8], allowance: inout WriteAllowance?) throws(CodingError) {
         var reader = ByteReader(encoded, place: "group command")
         if encoded.first == Self.versioned { _ = try reader.byte() }
         if encoded.first == TimeBounds.tag { _ = try TimeBounds(from: &reader) }
@@ -234,8 +243,9 @@ public enum GroupCommand: Sendable, Equatable {
             ShardEpoch(shard: ShardID(clamping: try reader.varint()), epoch: try reader.varint())
         }
 
-        let tag = try reader.byte()
-        guard encoded.first != Self.versioned || [1, 10, 17, 24].contains(tag) else {
+        var tag = try reader.byte()
+        if tag == WriteAllowance.tag { (allowance, tag) = (try WriteAllowance(from: &reader), try reader.byte()) }
+        guard encoded.first != Self.versioned && allowance == nil || [1, 10, 17, 24].contains(tag) else {
             throw CodingError("group command")
         }
         switch tag {
@@ -309,6 +319,8 @@ public enum KeyRefusal: Error, Sendable, Equatable {
     /// Too many sessions, or too many unanswered writes in one.
     case busy(String)
     case invalid(String)
+    /// The write would exceed the allowance of its entry.
+    case noSpace(WriteSize)
 }
 
 /// What the group's log answers.

@@ -58,6 +58,7 @@ extension GroupMachine {
         switch try AppliedRows.execute(transaction, at: place, context) {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
+            if let refusal = expansion.charge(execution, of: logged) { return .failure(refusal) }
             var outcome: CommandOutcome = execution.outcome
 
             cost += outcome.answers.reduce(execution.cost) { $0 + $1.payloadBytes }

@@ -57,6 +57,7 @@ public struct GroupMachine: StateMachine {
     /// The active cluster version.
     package internal(set) var version: ClusterVersion = .v2
     var deletions: DeletionHistory = DeletionHistory()
+    var expansion: ExpansionMeter = ExpansionMeter()
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
     /// If not `nil`, collects the expiries that each entry shortened. The simulator needs them, and no reply has them.
@@ -116,6 +117,7 @@ public struct GroupMachine: StateMachine {
         self.trims = trims
         version = try ClusterVersion(in: context)
         deletions = try DeletionHistory(in: context)
+        expansion = try ExpansionMeter(in: context)
         hasPadding = try context.stateRow(PaddedExpiry.flagKey) != nil
         shards = [:]
         shardCount = try context.stateRow(Self.shardCountKey)
@@ -146,7 +148,8 @@ public struct GroupMachine: StateMachine {
             }
         }
         let command: GroupCommand
-        do throws(CodingError) { command = try GroupCommand(encoded: entry.payload) } catch {
+        var allowance: WriteAllowance?
+        do throws(CodingError) { command = try GroupCommand(encoded: entry.payload, allowance: &allowance) } catch {
             // Leaders encode every command themselves, so client input cannot cause this.
             context.stopAtUnsupportedEntry()
             return .refused(.invalid(error.description))
@@ -157,6 +160,7 @@ public struct GroupMachine: StateMachine {
             if batch.first.form == .transaction, let error = batch.first.validationError {
                 return .refused(.invalid(error))
             }
+            expansion.beginEntry(version.supports(.writeAllowances) ? allowance : nil, hasSession: stamp != nil)
             var session: PlainStamp? = stamp.map(PlainStamp.init)
             session?.keepsLargeResults = batch.count > 1 || batch.first.traits.contains(.typed)
             let reply = try write(to: batch.first.key, session, at: entry.index, in: &context) {
@@ -218,6 +222,7 @@ public struct GroupMachine: StateMachine {
 
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {
         deletions.flush(in: &context)
+        expansion.flush(in: &context)
         for key in dirtySessions.keys { try flush(key, in: &context) }
         dirtySessions.removeAll(keepingCapacity: true)
         if sessions.count > SessionLimits.cacheMax { sessions.removeAll(keepingCapacity: true) }

@@ -12,6 +12,7 @@ package struct RedisCounts: Sendable, Codable {
         case largeReplies = "large replies"
         case wakeups = "served after blocking"
         case tooNew = "commands newer than the cluster"
+        case overAllowance = "writes over their allowance"
         case closes = "closed connections"
         case stops = "graceful stops"
         case requeued = "requeued elements"

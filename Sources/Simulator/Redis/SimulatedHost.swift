@@ -27,6 +27,10 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
     /// Scripts for which this replica reports another result than the others.
     var divergentScripts: [LogIndex] = []
     var fence: Fence?
+    let space: SpaceAccount
+    var gauge: SpaceGauge = SpaceGauge(headroomBytes: 0)
+    /// The disk has space for only a few writes until then.
+    var lowSpaceUntil: UInt64 = 0
     private unowned let node: WorldNode
     private let life: UInt64
     private let replica: SimulatedReplica<GroupMachine>
@@ -34,6 +38,7 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
 
     init(_ node: WorldNode, index: Int, _ replica: SimulatedReplica<GroupMachine>, _ outbox: Outbox) {
         (self.node, self.index, life, self.replica, self.outbox) = (node, index, node.life, replica, outbox)
+        space = SpaceAccount(id: node.id)
     }
 
     var isAlive: Bool { node.isUp && node.life == life }
@@ -49,7 +54,6 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
     var address: String { node.address }
     var isLeader: Bool { replica.driver.core.isLeader }
     var time: GroupTime? { replica.driver.readTime(now: outbox.now) }
-    var isShortOfSpace: Bool { node.fullUntil > outbox.now }
     var knownVersion: ClusterVersion { replica.machine.version }
     var activeVersion: ClusterVersion { knownVersion }
     var mayThrottle: Bool { node.desks.source.brake.isOn }

@@ -26,6 +26,7 @@ extension World {
         nodes[node].frontEnd = FrontEnd(
             host: host, pipeline: RequestPipeline(host, group: host, forwardsByDefault: false), forwarder: forwarder)
         shareMap(on: node)
+        after(1, on: node) { try $0.measureSpace(of: node) }
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
         return nodes[node].frontEnd
     }

@@ -164,6 +164,7 @@ extension World {
             try violate("entry \(entry.index) is newer than its group's cluster version")
         }
         if reply == .refused(.busy(CommandRefusal.scriptConflict.message)) { report.redis[.conflicts] += 1 }
+        try checkAllowance(of: entry, reply, on: node)
         if reply == .forgotten, !options.upgrades, try activeVersion(node).supports(.largeResults) {
             try violate("a session has dropped the result of entry \(entry.index)")
         }

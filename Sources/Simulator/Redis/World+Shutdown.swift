@@ -1,4 +1,5 @@
 internal import FlotillaPipeline
+internal import FlotillaSharding
 
 /// Graceful stops, and the invariant that a popped element is either delivered or requeued.
 extension World {
@@ -44,6 +45,9 @@ extension World {
             || [.request, .leaderWrite, .client].contains(where: { frontEnd.pipeline.work.count($0) != 0 })
         {
             try violate("a request on \(nodes[node].name) never ends")
+        }
+        if frontEnd.host.space.withLedger({ $0.bytesInFlight }) != 0 {
+            try violate("\(nodes[node].name) never releases reserved disk space")
         }
         try checkElements(on: node)
     }

@@ -305,6 +305,7 @@ extension World {
             return KvError(.sessionExpired, "the session is over by the group's time", logTime: logTime)
         case .busy(let why): return KvError(.busy, why, retryAfterMilliseconds: 50)
         case .invalid(let why): return KvError(.invalidArgument, why)
+        case .noSpace: return KvError(.noSpace, "the write exceeds its allowance")
         }
     }
 

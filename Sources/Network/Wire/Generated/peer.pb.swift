@@ -457,6 +457,40 @@ public nonisolated struct Flotilla_V1_IdentifyResponse: Sendable {
   /// It would give leadership up again, because its certificate has expired or a shard is quarantined.
   public var declinesLeadership: Bool = false
 
+  /// Absent before release 0.3.0, and until the replica runs.
+  public var space: Flotilla_V1_SpaceReport {
+    get {_space ?? Flotilla_V1_SpaceReport()}
+    set {_space = newValue}
+  }
+  /// Returns true if `space` has been explicitly set.
+  public var hasSpace: Bool {self._space != nil}
+  /// Clears the value of `space`. Subsequent reads from it will return its default value.
+  public mutating func clearSpace() {self._space = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _space: Flotilla_V1_SpaceReport? = nil
+}
+
+/// What a replica can still write to its disk.
+public nonisolated struct Flotilla_V1_SpaceReport: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// 0: everything. 1: only removals. 2: only deletes. 3: only deletes, because other files have filled the disk.
+  public var level: UInt32 = 0
+
+  /// The bytes that requests may write after the entry `applied`.
+  public var budgetBytes: UInt64 = 0
+
+  /// The largest row that fits; 0 if only the budget limits it.
+  public var rowBytesMax: UInt64 = 0
+
+  public var applied: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1612,7 +1646,7 @@ nonisolated extension Flotilla_V1_IdentifyRequest: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0\u{1}space\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1632,12 +1666,17 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
       case 10: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
       case 11: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
       case 12: try { try decoder.decodeSingularBoolField(value: &self.declinesLeadership) }()
+      case 13: try { try decoder.decodeSingularMessageField(value: &self._space) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.id != 0 {
       try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
     }
@@ -1674,6 +1713,9 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if self.declinesLeadership != false {
       try visitor.visitSingularBoolField(value: self.declinesLeadership, fieldNumber: 12)
     }
+    try { if let v = self._space {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1690,6 +1732,52 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
     if lhs.formats != rhs.formats {return false}
     if lhs.newestVersion != rhs.newestVersion {return false}
     if lhs.declinesLeadership != rhs.declinesLeadership {return false}
+    if lhs._space != rhs._space {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_SpaceReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SpaceReport"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}level\0\u{3}budget_bytes\0\u{3}row_bytes_max\0\u{1}applied\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.level) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.budgetBytes) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.rowBytesMax) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.level != 0 {
+      try visitor.visitSingularUInt32Field(value: self.level, fieldNumber: 1)
+    }
+    if self.budgetBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.budgetBytes, fieldNumber: 2)
+    }
+    if self.rowBytesMax != 0 {
+      try visitor.visitSingularUInt64Field(value: self.rowBytesMax, fieldNumber: 3)
+    }
+    if self.applied != 0 {
+      try visitor.visitSingularUInt64Field(value: self.applied, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_SpaceReport, rhs: Flotilla_V1_SpaceReport) -> Bool {
+    if lhs.level != rhs.level {return false}
+    if lhs.budgetBytes != rhs.budgetBytes {return false}
+    if lhs.rowBytesMax != rhs.rowBytesMax {return false}
+    if lhs.applied != rhs.applied {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -54,6 +54,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response.clusterID = Data(node.clusterID)
         response.identity = Data(node.groupIdentity)
         response.shortOfSpace = node.space.isShort
+        if let report = node.space.report { response.space = Flotilla_V1_SpaceReport(report) }
         response.declinesLeadership = node.declinesLeadership
         response.blockedAt = node.blockedAt
         response.wasMember = node.directory.identity.hasJoined == true

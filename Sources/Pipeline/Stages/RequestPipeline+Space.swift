@@ -1,0 +1,88 @@
+internal import Engines
+internal import FlotillaDataModel
+internal import FlotillaSharding
+internal import Keyspace
+
+/// Reserves disk space for a write, from its proposal until its result.
+extension RequestPipeline {
+    /// Returns the log entry for as much of the request's batch as fits.
+    ///
+    /// - Parameter expansions: the result of a dry run, if there was one.
+    func reserveEntry(_ batch: CommandBatch, for request: Request, expansions: [WriteSize]?, in group: any GroupReplica)
+        throws(KvError) -> [UInt8]
+    {
+        releaseSpace(of: request)
+        var (count, verdict) = (0, SpaceLedger.Verdict.admitted)
+        let allowance = group.space.withLedger { ledger in
+            var (size, kind) = (WriteSize(), WriteKind.delete)
+            while count < expansions?.count ?? batch.count {
+                let transaction = batch[count]
+                size.addLogged(transaction)
+                if let expansions { size.add(expansions[count]) }
+                if kind != .addition { kind = max(kind, WriteKind(transaction)) }
+                verdict = ledger.verdict(on: size, kind)
+                guard verdict == .admitted else { break }
+                (count, request.reservedBytes) = (count + 1, size.bytes)
+            }
+            ledger.reserve(request.reservedBytes)
+            return ledger.allowance
+        }
+        guard count > 0 else { throw !group.isLeader ? group.notLeader() : verdict == .retry ? .diskBusy : .diskFull }
+        var admitted = batch
+        if count < batch.count {
+            admitted.truncate(to: count)
+            request.truncate(to: count)
+        }
+        let isLimited = (admitted.count > 1 || admitted.first.mayExpand) && supports(.writeAllowances)
+        return GroupCommand.execute(admitted, request.session).proposal(within: isLimited ? allowance : nil)
+    }
+
+    /// The same for a script's effects. It may block.
+    func reserveEntry(effects: CommandBatch, for request: Request, in group: any GroupReplica) throws -> [UInt8] {
+        let snapshot = needsDryRun(effects, in: group) ? try group.snapshot() : nil
+        defer { snapshot?.close() }
+        let sizes = try snapshot.map { try expansions(of: effects, request, GroupReader(group.layout, in: $0)) }
+        return try reserveEntry(effects, for: request, expansions: sizes, in: group)
+    }
+
+    func releaseSpace(of request: Request) {
+        guard request.reservedBytes > 0 else { return }
+        group?.space.withLedger { $0.release(exchange(&request.reservedBytes, with: 0)) }
+    }
+
+    /// The error for a write that exceeded its allowance.
+    func error(lacking size: WriteSize) -> KvError {
+        group?.space.withLedger { $0.fitsAlone(size) } == true ? .diskBusy : .diskFull
+    }
+
+    // MARK: - Before cluster version 4
+
+    /// A dry run doubles the work, so with ample space only copies get one.
+    func needsDryRun(_ batch: CommandBatch, in group: any GroupReplica) -> Bool {
+        guard !supports(.writeAllowances) else { return false }
+        let isAmple = group.space.withLedger { $0.budgetBytes >= SpaceReport.ampleBytes }
+        return (0..<batch.count).contains { isAmple ? batch[$0].copiesKeys : batch[$0].mayExpand }
+    }
+
+    func proposeAfterDryRun(_ batch: CommandBatch, for request: Request, to group: any GroupReplica) {
+        group.read { [self] view in
+            guard let view else { return reroute(request, after: group.isLeader ? .overloaded : group.notLeader()) }
+            guard !request.caller.isGone else { return reply(to: request, .failed(.dropped)) }
+            do throws(EngineError) {
+                let sizes = try expansions(of: batch, request, GroupReader(group.layout, in: view))
+                var submission = newSubmission()
+                _ = propose(request, to: group, expansions: sizes, in: &submission)
+                submit(&submission)
+            } catch {
+                reroute(request, after: group.unreadable(error))
+            }
+        }
+    }
+
+    private func expansions(of batch: CommandBatch, _ request: Request, _ reader: GroupReader) throws(EngineError)
+        -> [WriteSize]
+    {
+        try reader.expansions(
+            of: batch, shardCount: try routes.shardCount(in: reader) ?? 1, hasSession: request.session != nil)
+    }
+}

@@ -1,0 +1,69 @@
+internal import Engines
+internal import FlotillaPipeline
+internal import FlotillaSharding
+internal import RaftHost
+internal import RaftLog
+
+/// Keeps the `SpaceLedger` supplied with the reports of this replica and its peers.
+extension Node {
+    /// Between reports while writes are spending a small budget.
+    private static var busySpaceInterval: Milliseconds { 25 }
+
+    /// Returns when the task is cancelled.
+    func watchSpace(of host: ReplicaHost<Machine>) async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask {
+                await self.repeatWhileWriting(host) { _ = try? await offload { self.measureSpace(host) } }
+            }
+            // The peer probe renews all reports, but only every few seconds.
+            await repeatWhileWriting(host) {
+                guard host.status.role == .leader else { return }
+                let limited = space.account.withLedger { $0.limitedPeers }
+                _ = await fellows.filter { limited.contains($0.id) }.concurrentMap { await self.probe($0) }
+            }
+        }
+    }
+
+    /// Identifies a member, and records its report.
+    func probe(_ member: Member) async -> Identified? {
+        let found = await identify(address(of: member))
+        if let report = found?.space, found?.id == member.id {
+            space.account.withLedger { $0.record(report, of: member.id, now: HostClock.monotonic()) }
+        }
+        return found
+    }
+
+    /// It blocks.
+    func measureSpace(_ host: ReplicaHost<Machine>) {
+        let released = space.account.withLedger { $0.released }
+        let snapshot = try? engine.snapshot()
+        let expanded = try? snapshot.map { try GroupReader(layout, in: $0).expandedBytes() }
+        snapshot?.close()
+        let (status, retained) = (host.status, space.gauge.retainedLogBytes)
+        let report = space.measure(applied: status.applied, isStalled: status.condition?.isForWantOfRoom == true)
+        space.account.withLedger { ledger in
+            if let expanded {
+                ledger.mark(
+                    commit: status.commit, released: released, expanded: expanded, voters: status.membership.voters)
+            }
+            ledger.record(report, of: id, now: HostClock.monotonic())
+        }
+        if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }
+    }
+
+    private func repeatWhileWriting(_ host: ReplicaHost<Machine>, _ body: () async -> Void) async {
+        var (commit, busyUntil): (LogIndex, Milliseconds) = (0, 0)
+        while !Task.isCancelled {
+            let start = HostClock.monotonic()
+            await body()
+            let (now, budget) = (HostClock.monotonic(), space.account.withLedger { $0.budgetBytes })
+            var pause = SpaceGuard.pause(free: UInt64(budget), enough: 0)
+            if exchange(&commit, with: host.status.commit) != commit { busyUntil = now + pause }
+            if now < busyUntil, budget < SpaceReport.ampleBytes / 4 {
+                // Measuring a large free list takes at most a fifth of the time.
+                pause = min(pause, max(Self.busySpaceInterval, 4 * (now - start)))
+            }
+            try? await Task.sleep(for: .milliseconds(pause))
+        }
+    }
+}

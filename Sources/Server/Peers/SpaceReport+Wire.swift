@@ -1,0 +1,24 @@
+internal import FlotillaProtos
+internal import FlotillaSharding
+
+extension SpaceReport {
+    /// A peer that sends no report limits writes only if it is short of space and the quorum needs it.
+    init(of response: Flotilla_V1_IdentifyResponse) {
+        guard response.hasSpace else {
+            self.init(response.shortOfSpace ? .filledByOthers : .normal, budgetBytes: .max, applied: .max)
+            return
+        }
+        let wire = response.space
+        self.init(
+            Level(rawValue: wire.level) ?? .deletesOnly, budgetBytes: Int(clamping: wire.budgetBytes),
+            rowBytesMax: wire.rowBytesMax == 0 ? nil : Int(clamping: wire.rowBytesMax), applied: wire.applied)
+    }
+}
+
+extension Flotilla_V1_SpaceReport {
+    init(_ report: SpaceReport) {
+        self.init()
+        (level, applied) = (report.level.rawValue, report.applied)
+        (budgetBytes, rowBytesMax) = (UInt64(report.budgetBytes), UInt64(report.rowBytesMax ?? 0))
+    }
+}

@@ -1,0 +1,90 @@
+package import Engines
+package import RaftLog
+
+/// Turns measurements of one replica's disk into a `SpaceReport`.
+///
+///     0 ── engine headroom ── recovery space ──┬── usable space ── free
+///                                            floor
+package struct SpaceGauge: Sendable {
+    package struct Sample: Sendable {
+        /// On the file system, including the reserve file.
+        package var freeBytes: Int
+        /// `nil` if it was not measured.
+        package var engine: EngineStatistics?
+        /// Set by a `FragmentingEngine`.
+        package var extents: FreeExtents?
+        /// The writer is waiting for space, whatever the file system reports.
+        package var isStalled: Bool = false
+
+        package init(freeBytes: Int, engine: EngineStatistics? = nil, extents: FreeExtents? = nil) {
+            (self.freeBytes, self.engine, self.extents) = (freeBytes, engine, extents)
+        }
+    }
+
+    /// For the log entries, tombstones and copied pages of deletes, and for compaction.
+    package static let recoveryBytes: Int = 40 << 20
+    /// The part of the recovery space that other removals may use.
+    private static let removalBytes: Int = 12 << 20
+    private static let removalBudgetBytes: Int = 1 << 20
+    /// New data is refused below this much usable space, and accepted again from twice as much.
+    private static let usableBytesMin: Int = 8 << 20
+    /// A row may take twice its size, in a WAL or in half-empty pages. Requests and their expansion get half each.
+    private static let budgetDivisor: Int = 4
+    /// Larger than any row or log entry.
+    private static let extentBytesMax: Int = 32 << 20
+    /// The extent that the log entry of a large delete needs.
+    private static let deleteExtentBytes: Int = 1 << 20
+    private static let retainedLogBytesMin: Int = 2 << 20
+
+    package let floorBytes: Int
+    package private(set) var level: SpaceReport.Level = .normal
+    /// Negative below the floor.
+    package private(set) var usableBytes: Int = SpaceReport.unlimitedBytes
+    /// The size of the engine's files before the current shortage.
+    private var normalStorageBytes: Int?
+
+    package init(headroomBytes: Int) { floorBytes = headroomBytes + Self.recoveryBytes }
+
+    /// The applied Raft log shrinks as the disk fills, so that deletes reuse its space.
+    package var retainedLogBytes: Int { max(usableBytes / 4, Self.retainedLogBytesMin) }
+    package var wantsCompaction: Bool { usableBytes < Self.recoveryBytes }
+
+    /// Whether a sample should include the engine's statistics, which cost more than the free space.
+    package func isLimited(freeBytes: Int) -> Bool { freeBytes - floorBytes < SpaceReport.ampleBytes }
+
+    package mutating func report(_ sample: Sample, applied: LogIndex) -> SpaceReport {
+        var rowBytesMax: Int?
+        if let extents = sample.extents {
+            (usableBytes, rowBytesMax) = usable(free: sample.freeBytes, extents)
+        } else {
+            // Rows reach reusable pages through a WAL, which needs space on the file system once.
+            let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)
+            let staged = 2 * (sample.freeBytes - Self.recoveryBytes / 2)
+            usableBytes = max(sample.freeBytes - floorBytes, min(sample.freeBytes + reusable - floorBytes, staged))
+        }
+        let storage = sample.engine.map { Int(clamping: $0.storageBytes) }
+        if !sample.isStalled, usableBytes >= Self.usableBytesMin * (level == .normal ? 1 : 2) {
+            (level, normalStorageBytes) = (.normal, storage)
+            let budget = usableBytes / Self.budgetDivisor
+            return SpaceReport(level, budgetBytes: budget, rowBytesMax: rowBytesMax, applied: applied)
+        }
+        normalStorageBytes = normalStorageBytes ?? storage
+        let growth = max(0, (storage ?? 0) - (normalStorageBytes ?? 0))
+        let deficit = -usableBytes - Self.removalBytes
+        level = deficit <= 0 && !sample.isStalled ? .removalsOnly : deficit <= growth ? .deletesOnly : .filledByOthers
+        return SpaceReport(level, budgetBytes: Self.removalBudgetBytes, applied: applied)
+    }
+
+    /// Picks the largest row size that leaves a fair share of the space that the smallest rows could use.
+    private func usable(free: Int, _ extents: FreeExtents) -> (bytes: Int, rowBytesMax: Int?) {
+        func usable(_ rowBytes: Int) -> Int { free + extents.capacity(forRowsOf: rowBytes) - floorBytes }
+        let forDeletes = usable(Self.deleteExtentBytes)
+        guard forDeletes >= -Self.recoveryBytes / 2 else { return (forDeletes, nil) }
+        let wanted = max(2 * Self.usableBytesMin, min(usable(extents.pageBytes) / 4, SpaceReport.ampleBytes / 4))
+        var rowBytes = Self.extentBytesMax
+        while rowBytes > extents.pageBytes, usable(rowBytes) < wanted { rowBytes /= 2 }
+        // Scattered pages do not count if they add little.
+        if usable(rowBytes) < wanted { rowBytes = Self.deleteExtentBytes }
+        return (usable(rowBytes), rowBytes < Self.extentBytesMax ? rowBytes : nil)
+    }
+}

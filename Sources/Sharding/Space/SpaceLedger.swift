@@ -1,0 +1,110 @@
+package import RaftLog
+
+/// Admits a leader's writes against the disk space of its group's voters.
+///
+/// A replica's report is out of date by the writes that it had not applied. The ledger therefore keeps running totals of
+/// written bytes, and turns each report into a limit on them: their values at the report's log index, plus its budget.
+package struct SpaceLedger: Sendable {
+    package enum Verdict: Sendable, Equatable {
+        case admitted
+        /// It may fit once the writes in flight have been measured.
+        case retry
+        case refused
+    }
+
+    /// Totals that include no entry after `index`.
+    private struct Mark: Sendable {
+        let index: LogIndex
+        let released: Int
+        let expanded: Int
+    }
+
+    private struct Replica: Sendable {
+        let report: SpaceReport
+        let mark: Mark
+        let receivedAt: Milliseconds
+        /// When it last applied something, or had nothing to apply.
+        let progressedAt: Milliseconds
+    }
+
+    private static let marksMax: Int = 256
+    private static let reportLifetime: Milliseconds = 5_000
+    private static let stallTime: Milliseconds = 10_000
+    /// Deletes that exceed the budget are admitted while less than this is in flight.
+    private static let deleteBytesMax: Int = 4 << 20
+
+    private let id: ReplicaID
+    private var voters: [ReplicaID] = []
+    private var replicas: [ReplicaID: Replica] = [:]
+    private var marks: [Mark] = []
+    private var reserved: Int = 0
+    private var reservedMax: Int = .max
+    /// The total of all reservations that have ended.
+    package private(set) var released: Int = 0
+    package private(set) var level: SpaceReport.Level = .normal
+    package private(set) var budgetBytes: Int = SpaceReport.unlimitedBytes
+    /// `nil` before the first report.
+    package private(set) var allowance: WriteAllowance?
+
+    package init(id: ReplicaID) { self.id = id }
+
+    package var bytesInFlight: Int { reserved - released }
+    /// The other voters whose reports must be renewed often.
+    package var limitedPeers: [ReplicaID] {
+        voters.filter { $0 != id && replicas[$0]?.report.budgetBytes ?? .max < SpaceReport.ampleBytes }
+    }
+
+    // MARK: - Measurements
+
+    /// Call it before each report of this replica. Read `released` and `expanded` before the commit index.
+    package mutating func mark(commit: LogIndex, released: Int, expanded: Int, voters: [ReplicaID]) {
+        self.voters = voters
+        if marks.last?.index == commit { marks.removeLast() }
+        if marks.count == Self.marksMax { marks.removeFirst() }
+        marks.append(Mark(index: commit, released: released, expanded: expanded))
+    }
+
+    package mutating func record(_ report: SpaceReport, of replica: ReplicaID, now: Milliseconds) {
+        guard let mark = marks.last(where: { $0.index <= report.applied }) ?? marks.first else { return }
+        var progressedAt = now
+        if let last = replicas[replica], last.report.applied == report.applied, report.applied < marks.last?.index ?? 0
+        {
+            progressedAt = last.progressedAt
+        }
+        replicas[replica] = Replica(report: report, mark: mark, receivedAt: now, progressedAt: progressedAt)
+        replicas = replicas.filter {
+            $0.key == id || voters.contains($0.key) && now < $0.value.receivedAt + Self.reportLifetime
+        }
+        // Refusing writes does not help a follower that applies no deletes, or whose disk holds other files.
+        let healthy = replicas.filter {
+            $0.key == id || $0.value.report.level != .filledByOthers && now < $0.value.progressedAt + Self.stallTime
+        }
+        limit(by: Array((healthy.count > voters.count / 2 ? healthy : replicas).values))
+    }
+
+    private mutating func limit(by replicas: [Replica]) {
+        level = replicas.map(\.report.level).max() ?? .normal
+        budgetBytes = replicas.map(\.report.budgetBytes).min() ?? SpaceReport.unlimitedBytes
+        reservedMax = replicas.map { $0.mark.released + $0.report.budgetBytes }.min() ?? .max
+        allowance = replicas.map { $0.mark.expanded + $0.report.budgetBytes }.min().map {
+            WriteAllowance(expandedMax: $0, rowBytesMax: replicas.compactMap(\.report.rowBytesMax).min())
+        }
+    }
+
+    // MARK: - Writes
+
+    package func verdict(on size: WriteSize, _ kind: WriteKind) -> Verdict {
+        let isCovered = reserved + size.bytes <= reservedMax
+        if kind == .delete { return isCovered || bytesInFlight < Self.deleteBytesMax ? .admitted : .retry }
+        guard level <= (kind == .removal ? .removalsOnly : .normal), fitsAlone(size) else { return .refused }
+        return isCovered ? .admitted : .retry
+    }
+
+    package func fitsAlone(_ size: WriteSize) -> Bool {
+        size.bytes <= budgetBytes && size.rowBytes <= allowance?.rowBytesMax ?? .max
+    }
+
+    package mutating func reserve(_ bytes: Int) { reserved += bytes }
+    /// The write has been applied, or has failed.
+    package mutating func release(_ bytes: Int) { released += bytes }
+}
