@@ -1,0 +1,72 @@
+"""Deleting keys frees a disk that Flotilla has filled, without a restart."""
+
+import os
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+from checks import check
+from harness import MIXED, require, wait_for
+from small_disks import small_disks
+
+SLOW = "it fills a disk"
+
+
+def copy_until_refused(disks):
+    """Eight clients at once copy a list of 30 MB. Then all copies are deleted."""
+    for _ in range(30):
+        disks.run([("RPUSH", "{l}", *(os.urandom(10_000) for _ in range(100)))])
+    lines = [disks.connect() for _ in range(8)]
+    with ThreadPoolExecutor(len(lines)) as pool:
+        results = pool.map(lambda n: disks.offer([("COPY", "{l}", f"{{l}}{n}.{m}") for m in range(2)], lines[n]), range(8))
+        copies = sum(map(sum, results))
+    require(0 < copies < 16, f"{copies} of 16 copies were executed")
+    require(disks.line.ask("DBSIZE") == b":%d" % (copies + 1), "a refused copy exists")
+    disks.run([("RPUSH", "{l}small", "x"), ("COPY", "{l}small", "{l}copy")])
+    disks.fill("rest", 100_000)
+    require(disks.line.ask("LLEN", "{l}") == b":3000", "the list cannot be read")
+    disks.run([("DEL", "{l}", *(f"{{l}}{n}.{m}" for n in range(8) for m in range(2)))])
+    disks.require_recovery(20)
+
+
+@check(MIXED, slow=SLOW)
+def full_disk_refuses_copies_that_do_not_fit(engine):
+    with small_disks(engine, [280]) as disks:
+        copy_until_refused(disks)
+
+
+@check(["mixed"], slow=SLOW)
+def full_disk_of_a_follower_limits_its_leader(engine):
+    with small_disks(engine, [4000, 280, 4000]) as disks:
+        disks.cluster.run("group", "transfer-leader", "--gid", "100", "--to", "0")
+        copy_until_refused(disks)
+
+
+@check(["lmdb"], slow=SLOW)
+def full_disk_with_scattered_free_pages_takes_deletes(engine):
+    with small_disks(engine, [130]) as disks:
+        keys = disks.fill("key", 7_000)
+        disks.run([("DEL", key) for key in keys[::2]])
+        wait_for("space for a small value", lambda: disks.offer([("SET", "small", "x")])[0])
+        large = disks.fill("large", 500_000)
+        require(disks.line.ask("STRLEN", keys[1]) == b":7000", "a value cannot be read")
+        disks.run([("DEL", key) for key in keys[1::2] + large])
+        disks.require_recovery(40)
+
+
+@check(MIXED, slow=SLOW)
+def full_disk_is_freed_by_flushall(engine):
+    with small_disks(engine, [400]) as disks:
+        numbers = random.Random(1).sample(range(100_000), 100_000)
+        disks.run([("SET", f"key{number}", os.urandom(400)) for number in numbers])
+        disks.leave_free(disks.nodes[0], 2)
+        disks.fill("more", 400)
+        disks.run([("FLUSHALL",)])
+        require(disks.line.ask("DBSIZE") == b":0", "keys are left")
+        disks.require_recovery(20)
+
+
+@check(["mixed"], slow=SLOW, waits=True)
+def full_disk_is_freed_by_expiry(engine):
+    with small_disks(engine, [60, 60, 60]) as disks:
+        disks.fill("key", 20_000, "PX", 8_000)
+        disks.require_recovery(25)
