@@ -1,7 +1,6 @@
 """Deleting keys frees a disk that Flotilla has filled, without a restart."""
 
 import os
-import random
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
@@ -56,8 +55,8 @@ def full_disk_with_scattered_free_pages_takes_deletes(engine):
 @check(MIXED, slow=SLOW)
 def full_disk_is_freed_by_flushall(engine):
     with small_disks(engine, [400]) as disks:
-        numbers = random.Random(1).sample(range(100_000), 100_000)
-        disks.run([("SET", f"key{number}", os.urandom(400)) for number in numbers])
+        # Long keys make the deletes as large as the data.
+        disks.run([("SET", os.urandom(400), "x") for _ in range(100_000)])
         disks.leave_free(disks.nodes[0], 2)
         disks.fill("more", 400)
         disks.run([("FLUSHALL",)])
