@@ -1,6 +1,5 @@
 #if RocksDB
     internal import FlotillaCMemtable
-    internal import FlotillaCRocksDB
 
     /// Acts on the corruption that RocksDB's compactions have found.
     struct RocksDBCompactionDamage {
@@ -22,7 +21,7 @@
                 for family in families.families {
                     guard let handle = families[family], handle.number == number else { continue }
                     errors[family] = handle.noting(error)
-                    database.disableCompactions(of: handle)
+                    RocksDBLevels(database: database, family: handle).setBackgroundCompactions(enabled: false)
                 }
             }
         }
@@ -42,15 +41,6 @@
                 index += 1
             }
             return nil
-        }
-
-        fileprivate func disableCompactions(of family: RocksFamily) {
-            "disable_auto_compactions".withCString { name in
-                "true".withCString { value in
-                    // The option takes effect even if RocksDB cannot write its OPTIONS file.
-                    _ = try? rocksCall("options") { rocksdb_set_options_cf(raw, family.raw, 1, [name], [value], $0) }
-                }
-            }
         }
     }
 #endif

@@ -81,7 +81,7 @@
             let reached = rocksdb_get_latest_sequence_number(opened.database.raw)
             progress = Mutex(Progress(synced: mark.found, uncovered: reached > mark.found ? reached : 0))
             manifest = Mutex(RocksManifest(directory: path))
-            let floorBytes: UInt64 = UInt64(max(tuning.memtableBytesMax, 40 << 20)) + 8 << 20
+            let floorBytes = opened.database.space.floorBytes
             space = Mutex(RocksSpace(path: path, floorBytes: floorBytes))
             memtableLimit = Mutex(RocksDBMemtableLimit(tuning))
             compactor = RocksDBCompactor(path: path, floorBytes: floorBytes)
@@ -237,10 +237,14 @@
                 var hasDeletes: Bool = false
                 for operation in batch.operations where operation.kind != .put {
                     if operation.kind == .delete {
-                        families[operation.family]?.tombstones.withLock { $0.deletes += 1 }
                         hasDeletes = true
                     } else {
                         families[operation.family]?.noteRangeDeletion()
+                    }
+                }
+                if hasDeletes {
+                    batch.forEachOperation { operation, key, _ in
+                        if operation.kind == .delete { families[operation.family]?.noteDelete(of: key) }
                     }
                 }
                 defer { if hasDeletes { compactor.schedule() } }
@@ -399,20 +403,8 @@
         }
 
         public func compact() throws(EngineError) {
-            let (database, families) = try opened()
-            for family in families.families {
-                guard let handle = families[family] else { continue }
-                // What is written lies beside what it replaces until it is done: a large family must not take the last room.
-                guard let bytes = try? statistics(of: family).bytes else { continue }
-                do throws(EngineError) {
-                    try space.withLock { (space) throws(EngineError) in
-                        try space.check(Int(clamping: bytes), isRare: true)
-                    }
-                } catch {
-                    continue
-                }
-                rocksdb_compact_range_cf(database.raw, handle.raw, nil, 0, nil, 0)
-            }
+            _ = try opened()
+            compactor.reclaimSpace()
         }
 
         package var rewriteBlocksWrites: Bool { false }

@@ -35,12 +35,14 @@
     final class RocksDatabase: @unchecked Sendable {
         let raw: OpaquePointer
         let options: OpaquePointer
+        let space: RocksDBCompactionSpace
         private let cache: OpaquePointer
 
-        init(raw: OpaquePointer, options: OpaquePointer, cache: OpaquePointer) {
+        init(raw: OpaquePointer, options: OpaquePointer, cache: OpaquePointer, space: RocksDBCompactionSpace) {
             self.raw = raw
             self.options = options
             self.cache = cache
+            self.space = space
         }
 
         /// An integer property of a family, or 0.
@@ -75,10 +77,30 @@
             defer { rocksdb_free(properties) }
             let fields: [Substring] = properties.map { String(cString: $0).split(separator: ";") } ?? []
             func count(_ name: String) -> UInt64? {
-                fields.first { $0.hasPrefix(" # \(name)=") }?.split(separator: "=").last.flatMap { UInt64($0) }
+                fields.first { $0.hasPrefix(" \(name)=") }?.split(separator: "=").last.flatMap { UInt64($0) }
             }
-            rangeDeletions = Atomic(count("range deletions") != 0)
-            tombstones = Mutex(RocksDBTombstones(deletes: count("deletions") ?? 0))
+            rangeDeletions = Atomic(count("# range deletions") != 0)
+            let (deletes, entries) = (count("# deletions") ?? 0, count("# entries") ?? 0)
+            // The sizes of rows that were deleted before this start are unknown, so the average stands in.
+            let rowBytes =
+                ((count("raw key size") ?? 0) + (count("raw value size") ?? 0))
+                / max(1, entries - min(entries, deletes))
+            tombstones = Mutex(RocksDBTombstones(deletes: deletes, deletedBytes: deletes * rowBytes))
+        }
+
+        /// Must be called before the delete is written.
+        func noteDelete(of key: UnsafeRawBufferPointer) {
+            guard let weight = tombstones.withLock({ $0.countDelete() }) else { return }
+            let options = rocksMade(rocksdb_readoptions_create())
+            defer { rocksdb_readoptions_destroy(options) }
+            var valueBytes = 0
+            if let value = try? rocksCall(
+                "get", { rocksdb_get_pinned_cf(database.raw, options, raw, key.chars, key.count, $0) })
+            {
+                rocksdb_pinnableslice_value(value, &valueBytes)
+                rocksdb_pinnableslice_destroy(value)
+            }
+            tombstones.withLock { $0.noteSample(keyBytes: key.count, valueBytes: valueBytes, weight: weight) }
         }
 
         /// False only if no table and no memtable of this family holds a range deletion.
@@ -154,7 +176,12 @@
             rocksdb_options_set_level0_file_num_compaction_trigger(options, Int32(overrides[.level0Files] ?? 8))
             rocksdb_options_set_max_bytes_for_level_base(
                 options, UInt64(overrides[.levelBytes] ?? max(256 << 20, 2 * buffers)))
-            rocksdb_options_set_target_file_size_base(options, UInt64(overrides[.tableBytes] ?? 64 << 20))
+            // RocksDB still throttles writes from 20 tables on. A stopped write would wait for a compaction that may be
+            // refused, and would block the option change that ends the stop.
+            rocksdb_options_set_level0_stop_writes_trigger(options, 1 << 20)
+            // Rewriting a table must fit into the disk space that is reserved for the write buffers.
+            let tableBytes = min(max(buffers / 4, 16 << 20), 64 << 20)
+            rocksdb_options_set_target_file_size_base(options, UInt64(overrides[.tableBytes] ?? tableBytes))
             rocksdb_options_set_max_open_files(options, Int32(tuning.openFiles))
             rocksdb_options_set_max_background_jobs(options, Int32(tuning.backgroundJobs))
             rocksdb_options_set_max_subcompactions(options, UInt32(overrides[.subcompactions] ?? 1))

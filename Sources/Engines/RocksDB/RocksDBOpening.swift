@@ -106,10 +106,12 @@
             let cache = RocksOptions.makeCache(bytes: tuning.blockCacheBytes)
             let options = RocksOptions.make(
                 cache: cache, recovery, readOnly: readOnly, compress: compress, tuning: tuning)
+            let space = RocksDBCompactionSpace(path: path, tuning: tuning)
+            space.install(in: options)
             do throws(EngineError) {
                 let names = try listFamilies(options, path)
                 let opened = try open(options, path, names, readOnly: readOnly)
-                let database = RocksDatabase(raw: opened.raw, options: options, cache: cache)
+                let database = RocksDatabase(raw: opened.raw, options: options, cache: cache, space: space)
                 return RocksOpening(
                     database: database,
                     families: opened.families.map { ($0.0, RocksFamily(raw: $0.1, database: database)) },

@@ -5,6 +5,7 @@
 //   test-tool engine reopen ENGINE DIRECTORY SEED            promises all that a killed writer's engine shows
 //   test-tool engine check  ENGINE DIRECTORY SEED PROMISES   looks at what they left, and goes on
 //   test-tool engine fill   ENGINE DIRECTORY SEED BALLAST    writes until the disk is full, makes room, goes on
+//   test-tool engine tight  ENGINE DIRECTORY SEED            compacts with little free space
 //   test-tool engine make   ENGINE DIRECTORY SEED clean|kill known content, closed or killed
 //   test-tool engine read   ENGINE DIRECTORY SEED            reads known content out of damaged files
 //
@@ -27,6 +28,9 @@ func runEngineCommand(_ arguments: [String]) throws {
     case ("reopen", _): try reopen(kind, directory)
     case ("check", let promises): say(check(kind, directory, seed: seed, promises))
     case ("fill", let ballast): say(fill(kind, directory, seed: seed, ballast: ballast))
+    case ("tight", _):
+        var test = try TightCompaction(kind, directory, seed: seed)
+        try test.run()
     case ("make", let ending): try KnownContent(seed: seed).make(kind, directory, killed: ending == "kill")
     case ("read", _): say(readDamaged(kind, directory, seed: seed))
     default: exit(64)

@@ -13,8 +13,10 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
+#include <utility>
 
 #include "log_file.h"
+#include "refused_table.h"
 
 #define IS_TUNED_VERSION (ROCKSDB_MAJOR == 7 && ROCKSDB_MINOR == 8)
 
@@ -33,6 +35,7 @@ class QuietFileSystem final : public rocksdb::FileSystemWrapper {
     rocksdb::IOStatus NewWritableFile(
         const std::string &path, const rocksdb::FileOptions &options, std::unique_ptr<rocksdb::FSWritableFile> *file,
         rocksdb::IODebugContext *context) override {
+        if (std::exchange(flotilla::refusesNextTable, false)) return rocksdb::IOStatus::NoSpace(flotilla::tableRefusal);
         if (IS_TUNED_VERSION && path.compare(path.rfind('/') + 1, 8, "OPTIONS-") == 0) {
             return rocksdb::IOStatus::NotSupported("Flotilla keeps no file of options");
         }
