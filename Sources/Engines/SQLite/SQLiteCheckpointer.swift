@@ -7,10 +7,15 @@
     /// SQLite's automatic checkpoint runs inside the commit that crosses its limit, which then waits for the file's
     /// sync. A passive checkpoint holds nobody up, but under steady writing it never catches up, and the log would grow
     /// without end: so once the log is long a short last step runs while writers wait.
+    ///
+    /// The WAL restarts only when no reader uses it, which never happens while readers overlap. The last step therefore
+    /// also waits for short readers. Those that start after the checkpoint read only the database file.
     final class SQLiteCheckpointer: @unchecked Sendable {
         /// Pages in the log from which on writers wait for the last step: 32 MiB.
         private static let restartFrames: Int32 = 8_192
         private static let passesMax = 10
+        /// The WAL grows by this much before writers wait for readers again: 8 MiB.
+        private static let retryFrames: Int32 = 2_048
 
         private let connection: SQLiteConnection
         /// Two, so that one of them reads while the other one lets go.
@@ -19,6 +24,10 @@
         private let turns: TurnLock
         private let log: SQLiteLog
         private let fault: SQLiteFault
+        private let readers: SQLiteReaders
+        private let steps: SQLiteSteps
+        /// The WAL's length when writers last waited for readers in vain.
+        private var framesAtTimeout: Int32 = 0
         private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
         private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
         /// A pass has ended.
@@ -30,7 +39,10 @@
         private var isJoined = false
         private var pace = CheckpointPace()
 
-        init(file: String, turns: TurnLock, log: SQLiteLog, fault: SQLiteFault) throws(EngineError) {
+        init(
+            file: String, turns: TurnLock, log: SQLiteLog, fault: SQLiteFault, readers: SQLiteReaders,
+            steps: SQLiteSteps
+        ) throws(EngineError) {
             // First: `deinit` takes them back also where opening fails.
             pthread_mutex_init(mutex, nil)
             pthread_cond_init(condition, nil)
@@ -38,6 +50,8 @@
             self.turns = turns
             self.log = log
             self.fault = fault
+            self.readers = readers
+            self.steps = steps
             guardian = try SQLiteConnection(path: file, readOnly: true)
             nextGuardian = try SQLiteConnection(path: file, readOnly: true)
             connection = try SQLiteConnection(path: file, readOnly: false)
@@ -45,7 +59,7 @@
             try connection.execute("PRAGMA journal_size_limit = 67108864")
             // Until it has read something, a connection knows of no log, and its checkpoints do nothing, successfully.
             _ = try connection.integer("SELECT count(*) FROM sqlite_schema WHERE rowid = 1")
-            // A reader that doesn't let go is not worth waiting for: the next checkpoint comes.
+            // `restart` decides how long to wait for readers.
             sqlite3_busy_timeout(connection.raw, 0)
             thread = try HostThread(name: "checkpointer") { [self] in run() }
         }
@@ -159,25 +173,55 @@
         }
 
         private func checkpoint() {
+            // Before the pass: if a long reader ends during it, writers must not wait for its backlog.
+            let timeout = readerTimeout()
             // While `guardian` reads, no writer can begin the log anew, so the note of it can be taken back in time.
             guard (try? guardian.beginReading()) != nil else { return guardian.endReading() }
             guard let (frames, moved) = move() else { return guardian.endReading() }
             let isLong = frames >= Self.restartFrames
             guard isLong || moved == frames else { return guardian.endReading() }
-            if isLong, !approachEnd(from: (frames, moved)) { return guardian.endReading() }
+            if isLong, !approachEnd(from: (frames, moved)), timeout == .zero { return guardian.endReading() }
             try? turns.withTurn { () throws(EngineError) in
                 if isLong {
                     guardian.endReading()
-                    // Writers wait: what came meanwhile is moved too, and the next one begins the log anew.
-                    guard let (frames, moved) = moveLog(), moved == frames else { return }
-                    log.willReset()
-                    _ = sqlite3_wal_checkpoint_v2(connection.raw, "main", SQLITE_CHECKPOINT_RESTART, nil, nil)
+                    if !restart(within: timeout), timeout > .zero { framesAtTimeout = framesNow }
                 } else {
                     if framesNow == frames { log.willReset() }
                     guardian.endReading()
                 }
             }
             guardian.endReading()
+        }
+
+        /// How long writers may wait for readers: 250 ms per 32 MiB of WAL, up to 1 s. They do not wait for a reader that is
+        /// unlikely to end in time, such as an export.
+        private func readerTimeout() -> Duration {
+            let frames = framesNow
+            if frames < framesAtTimeout { framesAtTimeout = 0 }
+            let timeout = CheckpointPace.pauseMax * min(4, Double(frames) / Double(Self.restartFrames))
+            return frames - framesAtTimeout >= Self.retryFrames && readers.oldestAge < timeout / 2 ? timeout : .zero
+        }
+
+        /// Checkpoints the rest of the WAL while writers wait. Returns whether the next commit restarts it.
+        private func restart(within timeout: Duration) -> Bool {
+            let deadline = ContinuousClock.now + timeout
+            func waitForReaders() -> Bool {
+                guard .now < deadline, readers.oldestAge < timeout else { return false }
+                // The wait must not look like a stalled disk.
+                steps.add()
+                usleep(1_000)
+                return true
+            }
+            while true {
+                guard let (frames, moved) = moveLog() else { return false }
+                if moved == frames { break }
+                guard waitForReaders() else { return false }
+            }
+            log.willReset()
+            while sqlite3_wal_checkpoint_v2(connection.raw, "main", SQLITE_CHECKPOINT_RESTART, nil, nil) != SQLITE_OK {
+                guard waitForReaders() else { return false }
+            }
+            return true
         }
 
         /// Moves what came during each pass in the next one, as long as they get shorter: whatever is left is moved while

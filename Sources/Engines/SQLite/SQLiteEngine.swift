@@ -100,7 +100,8 @@
                 try syncDirectory(path)
                 writer.watchLog()
                 writer.watchSteps(steps)
-                checkpointer = try SQLiteCheckpointer(file: file, turns: turns, log: log, fault: fault)
+                checkpointer = try SQLiteCheckpointer(
+                    file: file, turns: turns, log: log, fault: fault, readers: readers, steps: steps)
             }
             state = Mutex(initial)
             if initial.families.contains(Journal.family) { try readJournal(journal) }

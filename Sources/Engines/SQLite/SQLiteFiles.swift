@@ -43,6 +43,7 @@
         private static func open(
             _ path: UnsafePointer<CChar>?, _ file: File?, _ flags: Int32, _ granted: UnsafeMutablePointer<Int32>?
         ) -> Int32 {
+            let path = path ?? SQLiteTemporaryFile.current?.name
             let code = base?.pointee.xOpen(base, path, file, flags, granted) ?? SQLITE_CANTOPEN
             guard code == SQLITE_OK, let file, let usual = file.pointee.pMethods?.pointee else { return code }
             var methods = usual

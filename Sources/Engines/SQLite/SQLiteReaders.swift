@@ -5,6 +5,8 @@
     final class SQLiteReaders: Sendable {
         private struct State {
             var idle: [SQLiteConnection] = []
+            /// When each connection in use was taken.
+            var taken: [ObjectIdentifier: ContinuousClock.Instant] = [:]
             var isClosed = false
         }
 
@@ -22,8 +24,16 @@
 
         var isClosed: Bool { state.withLock { $0.isClosed } }
 
+        /// How long the oldest reader has been reading.
+        var oldestAge: Duration { state.withLock { $0.taken.values.min() }?.duration(to: .now) ?? .zero }
+
         func take() throws(EngineError) -> SQLiteConnection {
-            if let idle = state.withLock({ $0.idle.popLast() }) { return idle }
+            let connection = if let idle = state.withLock({ $0.idle.popLast() }) { idle } else { try open() }
+            state.withLock { $0.taken[ObjectIdentifier(connection)] = .now }
+            return connection
+        }
+
+        private func open() throws(EngineError) -> SQLiteConnection {
             let connection = try SQLiteConnection(path: file, readOnly: true)
             try connection.execute("PRAGMA cell_size_check = ON")
             try connection.execute("PRAGMA cache_size = -\(cacheKibibytes)")
@@ -33,6 +43,7 @@
         func give(_ connection: SQLiteConnection) {
             connection.endReading()
             state.withLock { state in
+                state.taken[ObjectIdentifier(connection)] = nil
                 if !state.isClosed, state.idle.count < idleMax { state.idle.append(connection) }
             }
         }

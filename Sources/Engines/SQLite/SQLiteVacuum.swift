@@ -17,17 +17,16 @@
             // The rows go to a temporary file, and from there to the WAL.
             try requireCompactionSpace(2 * writer.usedBytes() + NodeDirectory.reserveBytes, in: directory)
             // The system's temporary directory may be small or read-only.
-            try writer.execute("PRAGMA temp_store_directory = '\(directory.replacing("'", with: "''"))'")
+            let temporary = SQLiteTemporaryFile(in: directory)
             let handler: @convention(c) (UnsafeMutableRawPointer?) -> Int32 = { context in
                 context.map { Unmanaged<SQLiteVacuum>.fromOpaque($0).takeUnretainedValue().step() } == false ? 1 : 0
             }
             sqlite3_progress_handler(
                 writer.raw, Self.instructionsPerCall, handler, Unmanaged.passUnretained(self).toOpaque())
-            defer {
-                writer.watchSteps(steps)
-                try? writer.execute("PRAGMA temp_store_directory = ''")
+            defer { writer.watchSteps(steps) }
+            let code = SQLiteTemporaryFile.$current.withValue(temporary) {
+                sqlite3_exec(writer.raw, "VACUUM", nil, nil, nil)
             }
-            let code: Int32 = sqlite3_exec(writer.raw, "VACUUM", nil, nil, nil)
             if code == SQLITE_INTERRUPT { throw .closed }
             try writer.check(code, "VACUUM")
         }
