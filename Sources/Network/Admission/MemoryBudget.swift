@@ -45,7 +45,6 @@ public final class MemoryBudget: Sendable {
     /// What the machine has, or the container.
     package static var machineBytes: Int {
         let machine = Int(clamping: ProcessInfo.processInfo.physicalMemory)
-        let bound: Int? = CgroupMemory.limit { try? String(contentsOfFile: $0, encoding: .utf8) }
-        return min(machine, bound ?? machine)
+        return min(machine, CgroupLimits().memoryBytes ?? machine)
     }
 }

@@ -5,12 +5,15 @@ internal import FoundationEssentials
 extension ServeOptions {
     private static let controllerCacheBytesMax: Int = 160 << 20
 
+    /// A node's share of the memory of the machine or container.
+    package static func memoryBytes(nodesPerHost: Int) -> Int { MemoryBudget.machineBytes / nodesPerHost }
+
     /// Sizes the node for an equal share of the machine or container. A controller stores little and takes less.
     package mutating func size(nodesPerHost: Int, cacheMebibytes: Int?, engineOptions: [String]) throws(EngineOption
         .Invalid)
     {
-        let memory: Int = MemoryBudget.machineBytes / nodesPerHost
-        cores = max(1, ProcessInfo.processInfo.activeProcessorCount / nodesPerHost)
+        let memory = Self.memoryBytes(nodesPerHost: nodesPerHost)
+        cores = max(1, min(ProcessInfo.processInfo.activeProcessorCount, CgroupLimits().cores ?? .max) / nodesPerHost)
         memoryBudgetMebibytes = memoryBudgetMebibytes ?? MemoryBudget.defaultBytes(ofMachine: memory) >> 20
         let share: Int = min(
             EngineTuning.defaultCacheBytes(memoryBytes: memory), isController ? Self.controllerCacheBytesMax : .max)

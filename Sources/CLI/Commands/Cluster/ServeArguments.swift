@@ -107,6 +107,7 @@ struct ServeArguments: ParsableArguments {
     func complete(_ options: inout ServeOptions) throws {
         ServerLog.use(logFormat)
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
+        sizing.warnIfCacheExceedsMemory(nodesPerHost: nodesPerHost)
         (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)
         let log: SecurityLog = SecurityLog(level: logger.logLevel)
         options.securityLog = log

@@ -2,6 +2,7 @@ import ArgumentParser
 import Engines
 import FlotillaCommandSupport
 import FlotillaServer
+import Logging
 
 struct SizingOptions: ParsableArguments {
     @Option(
@@ -25,6 +26,14 @@ struct SizingOptions: ParsableArguments {
         var options: ServeOptions = ServeOptions(
             id: 0, gid: GroupID(1), cluster: [], controllers: [], directory: "", engine: engine)
         try apply(to: &options, nodesPerHost: nodesPerHost)
+    }
+
+    func warnIfCacheExceedsMemory(nodesPerHost: Int) {
+        let limit = ServeOptions.memoryBytes(nodesPerHost: nodesPerHost) >> 20
+        guard let cacheSize, cacheSize > limit else { return }
+        ServerLog.report(
+            "--cache-size \(cacheSize) exceeds the node's \(limit) MiB of memory; lower it, or the node may be killed",
+            level: .warning)
     }
 
     func apply(to options: inout ServeOptions, nodesPerHost: Int) throws {
