@@ -16,7 +16,11 @@ package enum Program {
     /// - Parameter end: see `ProcessEnd`.
     package static func prepare(commit: String, endingBy end: @escaping @Sendable (Int32) -> Never) {
         ServerVersion.setCommit(commit)
-        ProcessEnd.goes(by: end)
+        ProcessEnd.goes { code in
+            LogQueue.standardError.flush()
+            end(code)
+        }
+        CrashFlush.install()
         StandardStreams.prepare()
     }
 
@@ -26,6 +30,7 @@ package enum Program {
         signal(SIGPIPE, SIG_IGN)
         // Who started us may ignore how its children end; we must hear it of ours.
         signal(SIGCHLD, SIG_DFL)
+        defer { LogQueue.standardError.flush() }
         return await run(ArgumentText.commandLine())
     }
 
@@ -58,6 +63,8 @@ package enum Program {
             }
             return 0
         } catch {
+            // Log lines precede the error message.
+            LogQueue.standardError.flush()
             let code: Int32 = end(error, arguments)
             for origin in config?.origins(ofFlagsIn: Flotilla.message(for: error)) ?? [] { note(origin) }
             return code

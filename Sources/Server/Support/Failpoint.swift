@@ -1,5 +1,4 @@
 internal import FoundationEssentials
-internal import Glibc
 
 /// Places where a test can hold a process, so that it can be killed exactly there.
 ///
@@ -17,8 +16,7 @@ enum Failpoint {
 
     static func reach(_ name: String) async {
         guard let milliseconds = holds[name] else { return }
-        let line = "held at \(name)\n"
-        _ = write(STDERR_FILENO, line, line.utf8.count)
+        LogQueue.standardError.append("held at \(name)\n")
         try? await Task.sleep(for: .milliseconds(milliseconds))
     }
 }

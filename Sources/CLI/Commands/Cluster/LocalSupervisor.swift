@@ -32,13 +32,13 @@ struct LocalSupervisor {
                 // `launch` prints its error, and the next call schedules another attempt.
                 if let process = try? node.launch() {
                     node.process = process
-                    note("restarted \(node.name) as process \(process.id)")
+                    ServerLog.write("restarted \(node.name) as process \(process.id)")
                 }
             } else {
                 let next: Duration = .now - node.startedAt > .seconds(60) ? .zero : node.delay * 2
                 node.delay = min(max(next, Self.delays.lowerBound), Self.delays.upperBound)
                 node.restartAt = .now + node.delay
-                note(
+                ServerLog.write(
                     "flotilla: \(node.name) exited with code \(code); restarting it in \(node.delay.components.seconds) s; see \(logDirectory)/\(node.name).log"
                 )
             }

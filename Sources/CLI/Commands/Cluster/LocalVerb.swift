@@ -189,7 +189,7 @@ struct LocalVerb: AsyncParsableCommand {
             supervisor.restartExitedNodes(logDirectory: dataDir)
             try await Task.sleep(for: .milliseconds(100))
         }
-        note("stopping")
+        ServerLog.write("stopping")
         dashboard?.stop()
     }
 

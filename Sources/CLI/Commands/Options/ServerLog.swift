@@ -1,18 +1,17 @@
 import ArgumentParser
 import FlotillaCommandSupport
+import FlotillaServer
 import FoundationEssentials
 import Logging
 import Synchronization
 
-/// Writes one line per event to standard error.
+/// Writes one line per event to standard error, without blocking.
 struct ServerLog: LogHandler {
     enum Format: String, ExpressibleByArgument, CaseIterable {
         case text, json
     }
 
     private static let writesJSON: Atomic<Bool> = Atomic(false)
-    /// Keeps long lines of different threads apart.
-    private static let output: Mutex<Void> = Mutex(())
 
     var logLevel: Logger.Level
     var metadata: Logger.Metadata = [:]
@@ -27,10 +26,13 @@ struct ServerLog: LogHandler {
     /// A message that no log level hides. In text format it looks like any other command's.
     static func report(_ message: String, level: Logger.Level = .critical) {
         guard writesJSON.load(ordering: .relaxed) else {
-            return note("flotilla: \(level == .warning ? "warning: " : "")\(message)")
+            return write("flotilla: \(level == .warning ? "warning: " : "")\(message)")
         }
         logger(level).log(level: level, "\(message)")
     }
+
+    /// A line without a level or format.
+    static func write(_ text: String) { LogQueue.standardError.append(text + "\n") }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
@@ -50,6 +52,6 @@ struct ServerLog: LogHandler {
             let text: String = "\(time) \(event.level) flotilla:\(context) [\(event.source)] \(event.message)"
             line = text.split(whereSeparator: \.isNewline).joined(separator: "\\n") + "\n"
         }
-        Self.output.withLock { _ in StandardError.write(line) }
+        LogQueue.standardError.append(line)
     }
 }

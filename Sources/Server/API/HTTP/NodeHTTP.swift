@@ -54,6 +54,7 @@ package struct NodeHTTP: Sendable {
         if question.path == "/metrics" {
             do {
                 var page = MetricsPage.text(try await status(), process: .now, memory: memory())
+                page += MetricsPage.text(LogQueue.standardError)
                 if let certificates { page += MetricsPage.text(certificates.status) }
                 if let requeuer { page += MetricsPage.text(requeuer.counts) }
                 return .text(200, page, type: MetricsText.contentType)
