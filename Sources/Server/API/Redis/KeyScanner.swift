@@ -26,17 +26,31 @@ struct KeyScanner {
     }
 
     /// A follower in cluster mode reads its group's keys from the leader.
-    func count(limit: Int = .max) async throws -> Int {
+    func count() async throws -> Int {
         var (scanner, count) = (self, 0)
         let map = service.isReplica ? service.group.map : nil
         if map != nil { scanner.forwards = true }
         let shards =
             if let map { map.shardIDs.filter { map[$0].gid == service.group.layout.gid } } else { try await shards() }
         try await scanner.forEachPage(of: shards) { keys in
-            count = min(count + keys.count, limit)
-            return count < limit
+            count += keys.count
+            return true
         }
         return count
+    }
+
+    /// Counts a standalone database's keys in at most `pagesMax` pages. A page ends early after 1 MiB of values.
+    func count(pagesMax: Int) async -> (keys: UInt64, isComplete: Bool) {
+        var (keys, last) = (UInt64(0), [UInt8]())
+        guard let shard = try? await shards().first else { return (0, false) }
+        for _ in 0..<pagesMax {
+            guard let page = try? await page(shard, after: last, limit: Self.pageKeys, prefix: database.prefix) else {
+                break
+            }
+            (keys, last) = (keys + UInt64(page.keys.count), page.keys.last ?? last)
+            if !page.more { return (keys, true) }
+        }
+        return (keys, false)
     }
 
     /// Makes one pass over the keys, so keys that are written meanwhile may remain.

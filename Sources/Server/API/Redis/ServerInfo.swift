@@ -12,7 +12,7 @@ internal import Synchronization
 struct ServerInfo {
     /// `INFO` must respond while a group is down.
     private static let countTimeoutNanoseconds: UInt64 = 1_000_000_000
-    private static let countedKeysMax: UInt64 = 10_000
+    private static let countedPagesMax: Int = 10
 
     let service: RedisService
     private var group: LocalGroup { service.group }
@@ -87,12 +87,13 @@ struct ServerInfo {
     private func databaseSizes() async -> [UInt64] {
         guard let map = group.map else { return [] }
         let caller = Caller(.node, origin: .unknown, timeoutNanoseconds: Self.countTimeoutNanoseconds)
-        let limit = Self.countedKeysMax
-        let sizes = await RedisDatabase.standalone.concurrentMap {
-            ($0.number, (try? await KeyScanner(service, caller, $0).count(limit: Int(limit))) ?? 0)
-        }.sorted(by: <).map { UInt64($1) }
-        guard sizes.contains(limit), let own = try? await service.status() else { return sizes }
+        let counts = await RedisDatabase.standalone.concurrentMap {
+            (number: $0.number, count: await KeyScanner(service, caller, $0).count(pagesMax: Self.countedPagesMax))
+        }.sorted { $0.number < $1.number }
+        let sizes = counts.map(\.count.keys)
+        let partial = Set(counts.filter { !$0.count.isComplete && $0.count.keys > 0 }.map(\.number))
+        guard !partial.isEmpty, let own = try? await service.status() else { return sizes }
         return RedisDatabase.estimateSizes(
-            counted: sizes, limit: limit, shardKeys: await service.directory.shardKeys(in: map, own: own))
+            counted: sizes, partial: partial, shardKeys: await service.directory.shardKeys(in: map, own: own))
     }
 }
