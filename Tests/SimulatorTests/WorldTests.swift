@@ -58,7 +58,7 @@ import Testing
         var counts: [Int] {
             [
                 total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited,
-                total.snapshotRepairs,
+                total.snapshotRepairs, total.splitEntries,
             ]
         }
         for seed in UInt64(47)...200 where seed <= 150 || counts.contains(0) { total.add(Self.checkedRun(seed)) }

@@ -79,6 +79,11 @@ final class MoveSource: Sendable {
         return verdict == .taken
     }
 
+    private func chargeWriters(of shard: ShardID, _ reader: GroupReader) throws(EngineError) {
+        guard let changed = try reader.record(shard)?.tracking?.bytes else { return }
+        desk.withLock { $0.brake.charge(shard, changed: changed, now: HostClock.monotonic()) }
+    }
+
     private func setAlarm(_ time: Milliseconds?) {
         _ = Alarm.ring(at: time) { [weak self] in self?.giveTurns(alarm: time) }
     }
@@ -135,9 +140,12 @@ final class MoveSource: Sendable {
     // MARK: - Questions
 
     /// What has changed in a shard that is on the move, as this replica has it.
-    func changes(of shard: ShardEpoch, after index: LogIndex) async throws -> ShardChanges {
+    func changes(of shard: ShardEpoch, after index: LogIndex, row: [UInt8]?) async throws -> ShardChanges {
         if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
-        let page = try await view { try $0.changes(of: shard, after: index, bytesMax: Self.changesBytesMax) }
+        let page = try await view { [self] reader in
+            try chargeWriters(of: shard.shard, reader)
+            return try reader.changes(of: shard, after: index, row: row, bytesMax: Self.changesBytesMax)
+        }
         guard let page else { throw Self.notMoving(shard) }
         desk.withLock { $0.brake.renew(shard.shard, now: HostClock.monotonic()) }
         return page
@@ -258,6 +266,9 @@ final class MoveSource: Sendable {
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
             if isServed, pace.servesOnlyLeaving {
                 desk.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
+                let current = try node.engine.snapshot()
+                defer { current.close() }
+                try chargeWriters(of: shard.shard, GroupReader(node.layout, in: current))
             }
             if now < restsUntil, pace.yields { SliceRest.take(after: slice, isCrowded: pace.isCrowded) }
         }

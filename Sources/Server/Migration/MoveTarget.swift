@@ -95,7 +95,8 @@ final class MoveTarget: Sendable {
         for address in call.sources {
             let sent: (page: ShardChanges, checksum: ContentHash)
             do {
-                sent = try await node.calls.changes(of: order.shard, after: index, from: order.source, at: address)
+                sent = try await node.calls.changes(
+                    of: order.shard, after: index, row: call.lastRow, from: order.source, at: address)
             } catch {
                 last = error
                 call.passOver(address)

@@ -151,13 +151,14 @@ struct PeerCalls: Sendable {
 
     /// What has changed in a shard that is on the move, as a node of its source has it.
     func changes(
-        of shard: ShardEpoch, after index: LogIndex, from party: Party, at address: String
+        of shard: ShardEpoch, after index: LogIndex, row: [UInt8], from party: Party, at address: String
     ) async throws -> (page: ShardChanges, checksum: ContentHash) {
         var request = Flotilla_V1_ShardChangesRequest()
         request.party = party.wire
         request.shard = shard.shard.rawValue
         request.epoch = shard.epoch
         request.after = index
+        request.afterRow = Data(row)
         let answer = try await peer(at: address).shardChanges(
             request, options: .flotilla(timeout: Self.changesTimeout))
         guard let checksum = ContentHash(answer.checksum) else {

@@ -9,6 +9,7 @@ extension ShardChanges {
         self.init(
             rows: wire.rows.map { Row(key: $0.key.array, value: $0.hasValue ? $0.value.array : nil) },
             through: wire.through, isAll: wire.isAll, isFrozen: wire.isFrozen)
+        endsInsideEntry = wire.endsInsideEntry
     }
 
     func wire(checksum: ContentHash) -> Flotilla_V1_ShardChangesPage {
@@ -20,6 +21,7 @@ extension ShardChanges {
             return changed
         }
         (wire.through, wire.isAll, wire.isFrozen) = (through, isAll, isFrozen)
+        wire.endsInsideEntry = endsInsideEntry
         wire.checksum = checksum.description
         return wire
     }

@@ -300,9 +300,11 @@ public struct GroupReader {
 
     /// What has changed in a shard since a copy of it was as of `index`; `nil`: it isn't on the move under this epoch.
     ///
-    /// - Parameter bytesMax: the page ends with the entry of the log that reaches it.
+    /// - Parameters:
+    ///   - row: skips the rows of entry `index + 1` up to this key. `nil` if the caller accepts only whole entries.
+    ///   - bytesMax: the page ends with the log entry that reaches it, or inside an entry that reaches it alone.
     public func changes(
-        of shard: ShardEpoch, after index: LogIndex, bytesMax: Int
+        of shard: ShardEpoch, after index: LogIndex, row: [UInt8]? = nil, bytesMax: Int
     ) throws(EngineError) -> ShardChanges? {
         guard let record = try record(shard.shard), record.isMoving(under: shard.epoch) else { return nil }
         let applied = try applied().position.index
@@ -313,12 +315,22 @@ public struct GroupReader {
         else { return page }
         let family = try family(shard.shard)
         let cursor = try view.cursor(
-            notes, lower: ChangeRows.key(index + 1), upper: [ChangeRows.byIndex + 1], reverse: false, reading: .keys)
+            notes, lower: ChangeRows.key(index + 1, (row ?? []) + [0]), upper: [ChangeRows.byIndex + 1], reverse: false,
+            reading: .keys)
         var (bytes, last) = (0, LogIndex?.none)
+        var entryStart = (bytes: 0, rows: 0)
         while let note = try cursor.next({ key, _ in ChangeRows.read(key) }) {
             guard let note else { throw .corruption(place: "the change-tracking rows of shard \(shard.shard)") }
             if let last, note.index != last, bytes >= bytesMax || page.rows.count >= Self.changesMax {
                 (page.through, page.isAll) = (last, false)
+                break
+            }
+            if note.index != last {
+                entryStart = (bytes, page.rows.count)
+            } else if row != nil,
+                bytes - entryStart.bytes >= bytesMax || page.rows.count - entryStart.rows >= Self.changesMax
+            {
+                (page.through, page.isAll, page.endsInsideEntry) = (note.index - 1, false, true)
                 break
             }
             let value = try family.flatMap { family throws(EngineError) in try view.get(family, key: note.row) }
@@ -329,7 +341,7 @@ public struct GroupReader {
         return page
     }
 
-    /// Rows that a page looks up at most, beyond those of one entry.
+    /// Limits a page's rows as `bytesMax` limits its bytes.
     private static let changesMax = 4_096
 
     /// The fingerprints of a shard as it is in this view.

@@ -104,7 +104,7 @@ public struct ShardChanges: Sendable, Equatable {
         }
     }
 
-    /// In the order of their last changes; those of one entry of the log are in one page.
+    /// In the order of their last changes, and by key within one log entry.
     public var rows: [Row]
     /// A copy that has these has what the source had applied up to here.
     public var through: LogIndex
@@ -112,6 +112,8 @@ public struct ShardChanges: Sendable, Equatable {
     public var isAll: Bool
     /// Nor will there be.
     public var isFrozen: Bool
+    /// The last row belongs to entry `through + 1`, which has more rows.
+    public var endsInsideEntry: Bool = false
 
     public init(rows: [Row] = [], through: LogIndex, isAll: Bool, isFrozen: Bool) {
         self.rows = rows
@@ -125,7 +127,8 @@ public struct ShardChanges: Sendable, Equatable {
     /// What arrives is what was sent, and answers the question that was asked.
     public func checksum(of shard: ShardEpoch, after index: LogIndex) -> ContentHash {
         var sum = ContentHash()
-        let numbers = [UInt64(shard.shard.rawValue), shard.epoch, index, through, isAll ? 1 : 0, isFrozen ? 1 : 0]
+        var numbers = [UInt64(shard.shard.rawValue), shard.epoch, index, through, isAll ? 1 : 0, isFrozen ? 1 : 0]
+        if endsInsideEntry { numbers.append(1) }
         // No row has an empty key.
         numbers.flatMap { bigEndianBytes($0) }.withUnsafeBytes {
             sum.add(key: UnsafeRawBufferPointer(start: nil, count: 0), value: $0)

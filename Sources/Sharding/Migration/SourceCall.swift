@@ -65,7 +65,7 @@ public struct SourceCall: Sendable {
             _ shard: ShardEpoch, after index: LogIndex, bytesMax: Int, in reader: GroupReader
         ) throws(EngineError) {
             try self.init(shard.shard, in: reader)
-            changes = try reader.changes(of: shard, after: index, bytesMax: bytesMax)
+            changes = try reader.changes(of: shard, after: index, row: [], bytesMax: bytesMax)
         }
 
         /// As the shard was when its changes began to be noted.
@@ -188,7 +188,6 @@ public struct SourceCall: Sendable {
             var frozen = FrozenShard(
                 hashes: record.changed(under: shard.epoch), logTime: sight.time,
                 version: record.version(at: sight.applied))
-            // The rows of one entry are in one page, however large they are.
             if let index, let page = sight.changes, page.isAll, page.isFrozen,
                 page.payloadBytes <= LastChanges.bytesMax
             {

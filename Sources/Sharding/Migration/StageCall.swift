@@ -44,6 +44,8 @@ public struct StageCall: Sendable {
     private var isComplete = false
     private var hasTriedLast = false
     private var hasFetched = false
+    /// Where the last page ended inside a log entry. It is not stored, so a later call fetches that entry again.
+    private var partialEntry: (after: LogIndex, row: [UInt8])?
 
     /// Whom to ask for changes, in this order.
     public private(set) var sources: [String]
@@ -52,6 +54,9 @@ public struct StageCall: Sendable {
 
     /// A source hasn't given a page. It may hang, and would be waited for at each one: it is asked last from now on.
     public mutating func passOver(_ address: String) { sources = sources.filter { $0 != address } + [address] }
+
+    /// For `follow`: the last row that the copy has of the next log entry, or empty.
+    public var lastRow: [UInt8] { partialEntry.flatMap { $0.after == copy?.through ? $0.row : nil } ?? [] }
 
     private var shard: ShardEpoch { order.shard }
 
@@ -89,6 +94,7 @@ public struct StageCall: Sendable {
             }
             return .follow(after: staged.through)
         case .absent, .staged:
+            partialEntry = nil
             // What is frozen waits for no place.
             if hasTurn, hasTime, !desk.beginCopy(shard) { return isBeingFetched }
             hasFetched = hasTurn
@@ -104,6 +110,10 @@ public struct StageCall: Sendable {
         guard let copy else { return .refused(KvError(.internal, "unexpected page of changes")) }
         if page.isAll, page.isFrozen {
             isComplete = true
+        } else if page.endsInsideEntry, let row = page.rows.last?.key,
+            page.through > copy.through || (page.through == copy.through && lastRow.lexicographicallyPrecedes(row))
+        {
+            partialEntry = (page.through, row)
         } else if page.through <= copy.through {
             return .refused(
                 KvError(

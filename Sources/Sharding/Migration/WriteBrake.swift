@@ -24,7 +24,20 @@ public struct WriteBrake: Sendable {
         /// That had been changed at the beginning.
         var changedBefore: UInt64
         var weight = 1.0
+        /// The round's allowance.
+        var allowed: UInt64
     }
+
+    /// Rounds that changed far more than their allowance, because one write, such as a `COPY`, is admitted whole.
+    private struct Overdrafts: Sendable {
+        static let bytesMin: UInt64 = 8 << 20
+
+        var count: Int = 0
+        /// From the second one on, writes pause for two rounds. One copies the backlog, and the next freezes the shard.
+        var pausesNextRound: Bool = false
+    }
+
+    private var overdrafts: [ShardID: Overdrafts] = [:]
 
     /// More than anybody writes in a round.
     private static let allowanceMax: UInt64 = 1 << 50
@@ -49,6 +62,8 @@ public struct WriteBrake: Sendable {
         private static func part(for share: Double) -> Double {
             share <= 3 / 4 ? max(0, share - 1 / 8) : (1 / (1 - share) + 6) / 16
         }
+
+        mutating func exhaust() { taken = max(taken, bytes, 1) }
 
         func given(by now: Milliseconds) -> UInt64 {
             UInt64(Double(bytes) * Self.share(after: Double(now - min(now, since)) / Double(lasts)))
@@ -104,11 +119,28 @@ public struct WriteBrake: Sendable {
     ///
     /// - Parameter changed: bytes of rows that were changed so far, as the copy has to bring them over.
     package mutating func weigh(_ shard: ShardID, changed: UInt64) {
-        guard slows(shard) else { return }
+        guard let allowance = allowances[shard] else { return }
         let before = scales[shard]
-        scales[shard] = Scale(changedBefore: changed, weight: before?.weight ?? 1)
-        guard let before, before.admitted > 0 else { return }
-        scales[shard]?.weight = max(1, Double(changed - min(changed, before.changedBefore)) / Double(before.admitted))
+        scales[shard] = Scale(changedBefore: changed, weight: before?.weight ?? 1, allowed: allowance.bytes)
+        overdrafts[shard]?.pausesNextRound = false
+        guard let before else { return }
+        let written = changed - min(changed, before.changedBefore)
+        if written > 2 * before.allowed + Overdrafts.bytesMin {
+            let count = (overdrafts[shard]?.count ?? 0) + 1
+            overdrafts[shard] = Overdrafts(count: count, pausesNextRound: count > 1)
+            if count > 1 { allowances[shard]?.exhaust() }
+        }
+        guard before.admitted > 0 else { return }
+        scales[shard]?.weight = max(1, Double(written) / Double(before.admitted))
+    }
+
+    /// During a round: charges what the admitted writes have really changed, if that exceeds the estimate.
+    ///
+    /// - Parameter changed: as for `weigh`.
+    package mutating func charge(_ shard: ShardID, changed: UInt64, now: Milliseconds) {
+        curbs[shard]?.charge(changed: changed, now: now)
+        guard let before = scales[shard]?.changedBefore, let taken = allowances[shard]?.taken else { return }
+        allowances[shard]?.taken = max(taken, changed - min(changed, before))
     }
 
     /// When the next write of a shard is taken, unless that changes meanwhile.
@@ -134,9 +166,11 @@ public struct WriteBrake: Sendable {
                 bytes: min(bytes, Self.allowanceMax), since: now, lasts: max(1, (now - min(now, before)) / 2),
                 until: now + Self.allowanceLasts)
         }
+        if overdrafts[shard]?.pausesNextRound == true { allowances[shard]?.exhaust() }
     }
 
     package mutating func release(_ shard: ShardID) {
+        overdrafts[shard] = nil
         allowances[shard] = nil
         curbs[shard] = nil
         rounds[shard] = nil

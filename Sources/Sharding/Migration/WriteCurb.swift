@@ -19,6 +19,7 @@ package struct CurbLimits: Sendable {
 struct WriteCurb: Sendable {
     /// What isn't taken in so many milliseconds isn't saved up.
     private static let burst = 5.0
+    private static let chargedDelayMax: Double = 1_000
 
     private let since: Milliseconds
     private let freeBytes: UInt64
@@ -26,6 +27,8 @@ struct WriteCurb: Sendable {
     private var taken: UInt64 = 0
     /// Bytes a millisecond, once the free ones are used up.
     private var rate: Double?
+    /// The shard's count of changed bytes at which `taken` was 0.
+    private var changedBefore: UInt64?
     private var freeAt = 0.0
     /// It is over then.
     var until: Milliseconds
@@ -41,14 +44,27 @@ struct WriteCurb: Sendable {
     var opensAt: Milliseconds { min(until, Milliseconds(freeAt.rounded(.up))) }
 
     mutating func admits(_ bytes: Int, now: Milliseconds) -> Bool {
-        guard let rate else {
-            taken += UInt64(bytes)
-            let time = Double(max(1, now - min(now, since)))
-            if taken >= freeBytes { rate = max(rateMin / 1_000, Double(taken) / time / 8) }
-            return true
-        }
         guard freeAt <= Double(now) else { return false }
-        freeAt = max(freeAt, Double(now) - Self.burst) + Double(bytes) / rate
+        take(UInt64(bytes), now: now)
         return true
+    }
+
+    /// Charges what the admitted writes have changed beyond their own size. That delays later writes by at most 1 s.
+    mutating func charge(changed: UInt64, now: Milliseconds) {
+        let before = changedBefore ?? changed - min(changed, taken)
+        changedBefore = before
+        guard changed > before + taken else { return }
+        let latest = max(freeAt, Double(now) + Self.chargedDelayMax)
+        take(changed - before - taken, now: now)
+        freeAt = min(freeAt, latest)
+    }
+
+    private mutating func take(_ bytes: UInt64, now: Milliseconds) {
+        taken += bytes
+        if let rate {
+            freeAt = max(freeAt, Double(now) - Self.burst) + Double(bytes) / rate
+        } else if taken >= freeBytes {
+            rate = max(rateMin / 1_000, Double(taken) / Double(max(1, now - min(now, since))) / 8)
+        }
     }
 }

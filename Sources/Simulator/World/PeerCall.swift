@@ -21,7 +21,7 @@ enum PeerQuestion {
     /// Of the source: a shard is served there now, by the node at this address.
     case handOver(ShardEpoch, Party, to: GroupID, leader: String)
     /// What has changed in a shard that is on the move.
-    case changes(ShardEpoch, Party, after: LogIndex)
+    case changes(ShardEpoch, Party, after: LogIndex, row: [UInt8])
     /// Rows of an export from this one on.
     case readExport(UInt64, from: Int)
     case closeExport(UInt64)

@@ -174,7 +174,7 @@ extension World {
         case .command: "to change the map"
         case .whoLeads: "who leads"
         case .source(.prepare(let shard, for: let gid, _), _, _): "to prepare \(shard) for group \(gid)"
-        case .changes(let shard, _, let index): "what has changed in \(shard) after \(index)"
+        case .changes(let shard, _, let index, _): "what has changed in \(shard) after \(index)"
         case .source(.freeze(let shard, for: let gid, _), _, _): "to freeze \(shard) for group \(gid)"
         case .source(.collect(let shard, _), _, _): "to collect \(shard)"
         case .handOver(let shard, _, let gid, _): "to let \(shard) go to group \(gid)"

@@ -60,14 +60,21 @@ extension World {
         case .openExport(let shard, let party, let isWhole):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
             try openExport(shard, isWhole: isWhole, on: node, then: then)
-        case .changes(let shard, let party, let index):
+        case .changes(let shard, let party, let index, let row):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
             view(on: node, otherwise: then) { world, reader in
+                // Some nodes send only whole entries, as release 0.2.0 does.
+                let row = node % 4 == 0 ? nil : row
                 guard
-                    let page = try reader.changes(of: shard, after: index, bytesMax: world.knobs.changesBytesMax)
+                    let page = try reader.changes(
+                        of: shard, after: index, row: row, bytesMax: world.knobs.changesBytesMax)
                 else {
                     let error = KvError(.failedPrecondition, "\(shard) is not migrating")
                     return try then(&world, .failure(PeerFailure(error)))
+                }
+                if page.endsInsideEntry { world.report.splitEntries += 1 }
+                if let changed = try reader.record(shard.shard)?.tracking?.bytes {
+                    world.nodes[node].desks.source.brake.charge(shard.shard, changed: changed, now: world.now)
                 }
                 world.nodes[node].desks.source.brake.renew(shard.shard, now: world.now)
                 try then(&world, .success(.changes(page, checksum: page.checksum(of: shard, after: index))))

@@ -22,6 +22,8 @@ extension World {
         public var inherited = 0
         /// Writes that waited for a first copy.
         public var curbed = 0
+        /// Pages of changes that ended inside a log entry.
+        public var splitEntries: Int = 0
         /// Copies that members got from their own group, and moves that were ended by force.
         public var fromFellows = 0
         public var forced = 0
@@ -79,6 +81,7 @@ extension World {
             overruled += other.overruled
             inherited += other.inherited
             curbed += other.curbed
+            splitEntries += other.splitEntries
             groupsLost += other.groupsLost
             writesLost += other.writesLost
             bitsFlipped += other.bitsFlipped
@@ -112,6 +115,7 @@ extension World {
                 + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
+                + "\(splitEntries) pages ended inside an entry, "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "

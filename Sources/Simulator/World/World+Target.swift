@@ -80,7 +80,8 @@ extension World {
         }
         let order = call.order
         ask(
-            .changes(order.shard, order.source, after: index), at: source, by: node, within: Self.changesPatience
+            .changes(order.shard, order.source, after: index, row: call.lastRow), at: source, by: node,
+            within: Self.changesPatience
         ) { world, result in
             switch result {
             case .failure(let failure):

@@ -664,11 +664,23 @@ public nonisolated struct Flotilla_V1_ShardChangesRequest: Sendable {
   /// The copy has what the source had applied at this index.
   public var after: UInt64 = 0
 
+  /// If present, the page may end inside a log entry. Unless it is empty, the copy also has the rows of entry after + 1 up to this key.
+  /// A source may ignore it and send whole entries.
+  public var afterRow: Data {
+    get {_afterRow ?? Data()}
+    set {_afterRow = newValue}
+  }
+  /// Returns true if `afterRow` has been explicitly set.
+  public var hasAfterRow: Bool {self._afterRow != nil}
+  /// Clears the value of `afterRow`. Subsequent reads from it will return its default value.
+  public mutating func clearAfterRow() {self._afterRow = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _party: Flotilla_V1_Party? = nil
+  fileprivate var _afterRow: Data? = nil
 }
 
 public nonisolated struct Flotilla_V1_ShardChangesPage: Sendable {
@@ -690,6 +702,9 @@ public nonisolated struct Flotilla_V1_ShardChangesPage: Sendable {
   /// Of the rows, and of one with an empty key: shard, epoch and after of the question, through, is_all and is_frozen, each in 8 bytes,
   /// big-endian. In the text form of docs/reference/formats.md.
   public var checksum: String = String()
+
+  /// The last row belongs to entry through + 1, which has more rows. If set, it is a seventh number in the checksum.
+  public var endsInsideEntry: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2021,7 +2036,7 @@ nonisolated extension Flotilla_V1_PreparedShard: SwiftProtobuf.Message, SwiftPro
 
 nonisolated extension Flotilla_V1_ShardChangesRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ShardChangesRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}party\0\u{1}shard\0\u{1}epoch\0\u{1}after\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}party\0\u{1}shard\0\u{1}epoch\0\u{1}after\0\u{3}after_row\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2033,6 +2048,7 @@ nonisolated extension Flotilla_V1_ShardChangesRequest: SwiftProtobuf.Message, Sw
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.shard) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.epoch) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.after) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self._afterRow) }()
       default: break
       }
     }
@@ -2055,6 +2071,9 @@ nonisolated extension Flotilla_V1_ShardChangesRequest: SwiftProtobuf.Message, Sw
     if self.after != 0 {
       try visitor.visitSingularUInt64Field(value: self.after, fieldNumber: 4)
     }
+    try { if let v = self._afterRow {
+      try visitor.visitSingularBytesField(value: v, fieldNumber: 5)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2063,6 +2082,7 @@ nonisolated extension Flotilla_V1_ShardChangesRequest: SwiftProtobuf.Message, Sw
     if lhs.shard != rhs.shard {return false}
     if lhs.epoch != rhs.epoch {return false}
     if lhs.after != rhs.after {return false}
+    if lhs._afterRow != rhs._afterRow {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2070,7 +2090,7 @@ nonisolated extension Flotilla_V1_ShardChangesRequest: SwiftProtobuf.Message, Sw
 
 nonisolated extension Flotilla_V1_ShardChangesPage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ShardChangesPage"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rows\0\u{1}through\0\u{3}is_all\0\u{3}is_frozen\0\u{1}checksum\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rows\0\u{1}through\0\u{3}is_all\0\u{3}is_frozen\0\u{1}checksum\0\u{3}ends_inside_entry\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2083,6 +2103,7 @@ nonisolated extension Flotilla_V1_ShardChangesPage: SwiftProtobuf.Message, Swift
       case 3: try { try decoder.decodeSingularBoolField(value: &self.isAll) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.isFrozen) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.checksum) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.endsInsideEntry) }()
       default: break
       }
     }
@@ -2104,6 +2125,9 @@ nonisolated extension Flotilla_V1_ShardChangesPage: SwiftProtobuf.Message, Swift
     if !self.checksum.isEmpty {
       try visitor.visitSingularStringField(value: self.checksum, fieldNumber: 5)
     }
+    if self.endsInsideEntry != false {
+      try visitor.visitSingularBoolField(value: self.endsInsideEntry, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2113,6 +2137,7 @@ nonisolated extension Flotilla_V1_ShardChangesPage: SwiftProtobuf.Message, Swift
     if lhs.isAll != rhs.isAll {return false}
     if lhs.isFrozen != rhs.isFrozen {return false}
     if lhs.checksum != rhs.checksum {return false}
+    if lhs.endsInsideEntry != rhs.endsInsideEntry {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

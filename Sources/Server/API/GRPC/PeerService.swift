@@ -205,7 +205,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     ) async throws -> Flotilla_V1_ShardChangesPage {
         try node.check(Party(request.party))
         let shard = ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch)
-        let page = try await needMoves().source.changes(of: shard, after: request.after)
+        let page = try await needMoves().source.changes(
+            of: shard, after: request.after, row: request.hasAfterRow ? request.afterRow.array : nil)
         return page.wire(checksum: page.checksum(of: shard, after: request.after))
     }
 
