@@ -8,6 +8,7 @@ import time
 import abort_checks  # noqa: F401 (registers its checks)
 import auth_checks  # noqa: F401
 import auth_matrix_checks  # noqa: F401
+import background_checks  # noqa: F401
 import browser_checks  # noqa: F401
 import certificate_chain_checks  # noqa: F401
 import certificate_expiry_checks  # noqa: F401
