@@ -57,6 +57,8 @@ def full_disk_is_freed_by_flushall(engine):
     with small_disks(engine, [400]) as disks:
         # Long keys make the deletes as large as the data.
         disks.run([("SET", os.urandom(400), "x") for _ in range(100_000)])
+        # Otherwise, releasing the WAL would free enough space.
+        disks.cluster.run("group", "compact", "--force")
         disks.leave_free(disks.nodes[0], 2)
         disks.fill("more", 400)
         disks.run([("FLUSHALL",)])

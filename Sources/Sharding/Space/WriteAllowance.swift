@@ -17,7 +17,7 @@ package struct WriteAllowance: Sendable, Equatable {
     package let rowBytesMax: Int?
 
     package init(expandedMax: Int, rowBytesMax: Int? = nil) {
-        (self.expandedMax, self.rowBytesMax) = (expandedMax, rowBytesMax)
+        (self.expandedMax, self.rowBytesMax) = (max(0, expandedMax), rowBytesMax)
     }
 
     init(from reader: inout ByteReader) throws(CodingError) {

@@ -13,13 +13,15 @@ extension World {
             let snapshot = try? host.snapshot()
         else { return }
         defer { snapshot.close() }
-        guard let expanded = try? GroupReader(host.layout, in: snapshot).expandedBytes() else { return }
+        guard var expanded = try? GroupReader(host.layout, in: snapshot).expandedBytes() else { return }
         if !isHealed, chance(1) { host.lowSpaceUntil = now + delay(1_000) }
         let free = nodes[node].fullUntil > now ? Int(pick([0, 40 << 20])) : 1 << 40
         var report = host.gauge.report(SpaceGauge.Sample(freeBytes: free), applied: core.applied)
         if now < host.lowSpaceUntil {
             // Simulated values are far smaller than the gauge's smallest budget.
             report = SpaceReport(report.level, budgetBytes: Int(pick([400, 1_000, 4_000])), applied: core.applied)
+            // As if a large copy had spent the allowance since the measurement.
+            if chance(50) { expanded -= report.budgetBytes }
         }
         nodes[node].shell?.driver.limitLog(toBytes: host.gauge.retainedLogBytes)
         let id = nodes[node].id
