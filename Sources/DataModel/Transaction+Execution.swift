@@ -1,4 +1,4 @@
-internal import Keyspace
+public import Keyspace
 
 /// The results and buffered writes of a transaction.
 public struct Execution {
@@ -18,12 +18,15 @@ extension Transaction {
 
     /// Executes a valid transaction. Throws the errors of `source`, or a `CommandRefusal`.
     ///
-    /// - Parameter version: the version that written keys get.
+    /// - Parameters:
+    ///   - version: the version that written keys get.
+    ///   - rules: in apply, the active cluster version.
     public func execute(
-        on source: any RowSource, version: UInt64, isLogged: Bool, interruption: RequestBudget.Interruption? = nil
+        on source: any RowSource, version: UInt64, isLogged: Bool, rules: ClusterVersion = .newest,
+        interruption: RequestBudget.Interruption? = nil
     ) throws -> Execution {
         let isBuffered: Bool = isLogged || !traits.isDisjoint(with: [.prefix, .typed])
-        let budget = RequestBudget(isLogged: isLogged, interruption: interruption)
+        let budget = RequestBudget(isLogged: isLogged, rules: rules, interruption: interruption)
         var rows = RowView(source, version: version, isBuffered: isBuffered, budget)
         rows.scriptTime = scriptTime
         if isLogged || traits.contains(.prefix) { _ = try rows.now() }

@@ -51,7 +51,7 @@ def loaded_group(engine):
             for start in range(0, MEMBERS, 5_000):
                 line.ask("ZADD", "z", *(word for n in range(start, start + 5_000) for word in (n + 0.5, f"member{n}")))
             for start in range(100_000, 130_000, 1_000):
-                line.ask("RPUSH", "json", *(json.dumps({"identity": n, "x": "x" * 247}) for n in range(start, start + 1_000)))
+                line.ask("RPUSH", "json", *(json.dumps({"identifier": n, "x": "x" * 245}) for n in range(start, start + 1_000)))
         yield cluster
 
 
@@ -104,7 +104,7 @@ def abandoned_reads(leader, _):
 
 def reads_through_a_follower(_, follower):
     with connect(follower) as line:
-        equal(line.pipeline(*[COUNT] * 30), [b":%d" % (MEMBERS - 1)] * 30)
+        equal(line.pipeline(*[COUNT] * 20), [b":%d" % (MEMBERS - 1)] * 20)
     equal(transaction(follower, [COUNT] * 20), ("*", *[b":%d" % (MEMBERS - 1)] * 20))
 
 

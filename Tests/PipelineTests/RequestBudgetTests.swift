@@ -15,6 +15,7 @@ import Testing
         node = try TestNode()
         client = TestConnection(node)
         let padding = String(repeating: "x", count: 400)
+        try client.run("ZADD a 1000 last")
         for page in 0..<10 {
             try client.run("ZADD a " + (0..<300).map { "0 \(page).\($0)\(padding)" }.joined(separator: " "))
         }
@@ -48,7 +49,7 @@ import Testing
 
     @Test func aLargeReplyIsEncodedApartFromTheEventLoopAndKeepsItsPlace() throws {
         let replies = try client.run("ZCARD a|ZRANGE a 0 -1 WITHSCORES|PING|ZRANGE a 0 0")
-        #expect(replies.map { $0.split(separator: " ").count } == [1, 6_000, 1, 1] && node.offloads == 1)
+        #expect(replies.map { $0.split(separator: " ").count } == [1, 6_002, 1, 1] && node.offloads == 1)
     }
 
     @Test func theScriptsOfATransactionShareOneBudget() throws {
@@ -56,7 +57,7 @@ import Testing
             let scripts = (0..<200).map { "EVAL SETBIT,{b}\(key($0)),67108863,1 1 b|" }
             return try client.run("MULTI|\(scripts.joined())EXEC").last
         }
-        #expect(try exec { "day\($0)" } == "invalidArgument" && node.scriptRuns == 5)
+        #expect(try exec { "day\($0)" } == "invalidArgument" && node.scriptRuns == 4)
         #expect(try exec { _ in "day0" } == "0" + String(repeating: " 1", count: 199))
     }
 
@@ -81,7 +82,8 @@ import Testing
         node.advance(milliseconds: 10)
         for expected in [leavesKeys, false] {
             try node.apply(GroupCommand.passTime.encoded)
-            #expect(try (GroupReader(node.layout, in: node.snapshot()).nextKeyEnd(1) != nil) == expected)
+            let rows = try GroupReader(node.layout, in: node.snapshot()).speculativeRows(of: 1, at: nil).get()
+            #expect(try (rows.row(KeyRows.userKey(bytes("{a}3"))) != nil) == expected)
         }
     }
 }

@@ -86,6 +86,18 @@ private final class MeteredRows: RowSource {
         return read > 0
     }
 
+    @Test func rowsThatATransactionHasDeletedAreChargedFromVersion4() throws {
+        func command(_ name: String, _ arguments: [UInt8]...) throws -> TypedCommand {
+            TypedCommand(try #require(CommandSpec.named(name)), arguments)
+        }
+        let fill = try command("hset", [1], [1], [1], [2], Array(repeating: 0, count: 8 << 20))
+        let filled = try Transaction([fill]).execute(on: rows, version: 1, isLogged: true)
+        rows.base.store(filled.keys, filled.rows)
+        let scans = try Transaction([command("hdel", [1], [2])] + Array(repeating: command("hkeys", [1]), count: 200))
+        #expect(try scans.execute(on: rows, version: 2, isLogged: true, rules: .v3).cost < 9 << 20)
+        #expect(throws: CommandRefusal.self) { try scans.execute(on: rows, version: 2, isLogged: true, rules: .v4) }
+    }
+
     /// The rows for `EVAL` access keys only through the other commands, each of which also runs in a script here.
     @Test func everyCommandIsChargedForTheBytesThatItReadsAndWrites() throws {
         for spec in CommandSpec.groups.filter({ $0.name != "scripting" }).flatMap({ $0.commands }) + [.listKeys] {

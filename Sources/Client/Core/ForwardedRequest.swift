@@ -4,6 +4,8 @@ package import Keyspace
 package struct ForwardedRequest: Sendable {
     /// Well within the half hour that a node's session still lasts when a write begins.
     private static let resolutionTimeout: Duration = .seconds(300)
+    /// Lets a request within its budget finish on a busy leader.
+    private static let executionTimeout: Duration = .seconds(30)
 
     private let body: KvRequest.Body
     private let subject: KvCall.Subject
@@ -30,6 +32,7 @@ package struct ForwardedRequest: Sendable {
         var call = KvCall(subject, isWrite: needsSession, changes: !isRead, end: end)
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
         if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }
+        if timeout == nil, case .batch = body { call.attemptExtension = Self.executionTimeout }
         return call
     }
 

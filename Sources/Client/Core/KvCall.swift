@@ -69,6 +69,8 @@ package struct KvCall: Sendable {
     private let deadline: Duration
     /// Replaces the deadline once an attempt may have been executed.
     package var resolutionDeadline: Duration?
+    /// An attempt may outlast the deadline by this time while its node keeps responding.
+    var attemptExtension: Duration = .zero
     private var end: Duration { mayHaveRun ? resolutionDeadline ?? deadline : deadline }
     private var phase = Phase.new
     /// This machine's time, in Unix milliseconds, when the operation began.
@@ -220,7 +222,8 @@ package struct KvCall: Sendable {
         let ask = Ask(
             address: address, group: group, config: state.routes.number, cluster: state.routes.cluster,
             stamp: write.map { state.sessions.stamp($0) },
-            patience: Patience(silence: state.attemptPatience, end: end), isFollowerRead: replica != nil)
+            patience: Patience(silence: state.attemptPatience, end: end + attemptExtension),
+            isFollowerRead: replica != nil)
         phase = .asking(ask)
         silentSince = silentSince ?? now
         return .ask(ask)

@@ -47,7 +47,14 @@ final class ElementRows {
 
     private func merged(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
         let stored: RowScan = try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
-        return overlay(writes.keys(from: lower, to: upper), on: stored, reverse: reverse) { key in
+        let written = writes.keys(from: lower, to: upper)
+        guard !written.isEmpty else { return stored }
+        let charged: RowScan = { [budget] in
+            guard let row = try stored() else { return nil }
+            try budget.charge(merged: row.key.count + (keysOnly ? 0 : row.value.count))
+            return row
+        }
+        return overlay(written, on: charged, reverse: reverse) { key in
             // Skipping the transaction's own deletes is work too.
             self.budget.work += 4 * RequestBudget.rowOverhead
             return self.writes[key] ?? nil

@@ -18,6 +18,7 @@ public final class RequestBudget {
     private static let memoryMax: Int = 2 * Limits.transactionBytesMax
 
     private let workMax: Int
+    private let chargesMerges: Bool
     private let interruption: Interruption?
     private var interruptedAt: Int = 0
     /// Bytes of records that were loaded or written. They stay in memory.
@@ -26,23 +27,37 @@ public final class RequestBudget {
     var work: Int = 0
     /// Bytes of elements that were loaded or written.
     private var memory: Int = 0
+    /// Bytes of stored elements that scans have merged with the transaction's writes, which may hide them.
+    private var merged: Int = 0
 
-    init(isLogged: Bool, interruption: Interruption? = nil) {
+    init(isLogged: Bool, rules: ClusterVersion = .newest, interruption: Interruption? = nil) {
+        chargesMerges = rules.supports(.requestBudgets)
         workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
         self.interruption = interruption
     }
 
-    var cost: Int { recordBytes + work }
-    var isExceeded: Bool { recordBytes > Limits.transactionBytesMax || work > workMax || memory > Self.memoryMax }
+    var cost: Int { recordBytes + work + merged }
+    var isExceeded: Bool { work > workMax || merged > Self.readWorkMax || memory > Self.memoryMax }
 
     func charge(work bytes: Int) throws {
         work += bytes + Self.rowOverhead
-        guard work <= workMax else {
+        try checkScan(work, limit: workMax)
+    }
+
+    /// Deleting a range reads it twice, so this charge does not count against the smaller limit of a write.
+    func charge(merged bytes: Int) throws {
+        guard chargesMerges else { return }
+        merged += bytes
+        try checkScan(merged, limit: Self.readWorkMax)
+    }
+
+    private func checkScan(_ bytes: Int, limit: Int) throws {
+        guard bytes <= limit else {
             throw CommandRefusal(
-                message: "the command would scan more than the limit of \(workMax) bytes; use a smaller range")
+                message: "the command would scan more than the limit of \(limit) bytes; use a smaller range")
         }
-        guard work - interruptedAt >= Self.interruptionInterval else { return }
-        interruptedAt = work
+        guard work + merged - interruptedAt >= Self.interruptionInterval else { return }
+        interruptedAt = work + merged
         try interruption?()
     }
 

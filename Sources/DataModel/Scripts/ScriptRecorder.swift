@@ -66,7 +66,7 @@ public final class ScriptRecorder {
             try Self.check(reply.count, Limits.transactionAnswersMax, "bytes in its reply")
             try Self.check(loggedBytes + reply.count, 2 * Limits.valueBytesMax, "bytes in its log entry")
             return ScriptEffects(key: call.key, steps: steps, reply: reply)
-        } catch let refusal as CommandRefusal where isAlone || !rows.budget.isExceeded {
+        } catch let refusal as CommandRefusal where isAlone || refusal != .tooLarge && !rows.budget.isExceeded {
             if isAlone || mayHaveWritten { try rewind(to: earlier) }
             // It is still logged, because a retry in a session must get the result of an earlier attempt.
             let reply = Reply.error("ERR \(refusal.message); the script changed nothing")

@@ -10,6 +10,15 @@ extension RequestPipeline: KvHandler {
     package var isLeader: Bool { group?.isLeader ?? false }
 
     package func handle(_ requests: [KvRequest], reply sink: any ResponseSink) {
+        for request in requests {
+            // Decoding a million arguments would delay the event loop.
+            guard case .batch(let bytes, _) = request.body, bytes.count > CommandBatch.payloadBytesMax else { continue }
+            return host.offload(bytes: bytes.count) { self.start(requests, sink) }
+        }
+        start(requests, sink)
+    }
+
+    private func start(_ requests: [KvRequest], _ sink: any ResponseSink) {
         var submission = newSubmission()
         let cluster: UInt64 = ShardMap.mark(ofCluster: host.clusterID)
         var budget: Int = Self.batchBytesPerFrameMax

@@ -13,9 +13,9 @@ final class NodeHost: PipelineHost {
 
     /// A group node shares its shard map with it, so that forwarding works during a controller outage.
     let forwarder: FlotillaClient
-    /// Serial, which bounds their memory. Each connection queues at most one job.
+    /// Serial, which bounds their memory. The memory budget counts the input of queued jobs.
     private let queues: (small: DispatchQueue, large: DispatchQueue) = (
-        DispatchQueue(label: "small-replies"), DispatchQueue(label: "large-replies")
+        DispatchQueue(label: "small-jobs"), DispatchQueue(label: "large-jobs")
     )
     private let log: Logger
     private let access: AccessControl

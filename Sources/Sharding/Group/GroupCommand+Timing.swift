@@ -4,6 +4,7 @@ package import RaftLog
 
 extension GroupCommand {
     private static let encodedPassTime: [UInt8] = GroupCommand.passTime.encoded
+    private static let decodedBytesMax: Int = 64 << 10
 
     /// A shard group's `ProposalTiming`. Returns `nil` if the command needs bounds on true time and there are none.
     ///
@@ -12,8 +13,14 @@ extension GroupCommand {
         if payload == encodedPassTime {
             return version.supports(.timeBounds) ? TimeBounds(time)?.prefixing(payload) ?? payload : payload
         }
-        guard time?.isExact != true, PlainPut(encoded: payload) == nil,
-            let command = try? GroupCommand(encoded: payload), command.needsTimeBounds
+        guard time?.isExact != true, PlainPut(encoded: payload) == nil else { return payload }
+        // This runs in the Raft driver. Needless bounds are harmless, while decoding a large command delays heartbeats.
+        if payload.count > decodedBytesMax, payload.first == versioned, version.supports(.timeBounds),
+            let bounds = TimeBounds(time)
+        {
+            return bounds.prefixing(payload)
+        }
+        guard let command = try? GroupCommand(encoded: payload), command.needsTimeBounds
         else { return payload }
         guard let time, let bounds = TimeBounds(time) else { return nil }
         if version.supports(.timeBounds) { return bounds.prefixing(payload) }

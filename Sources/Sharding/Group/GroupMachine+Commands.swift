@@ -55,7 +55,7 @@ extension GroupMachine {
         if version.supports(.timeBounds) {
             transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: place.now)
         }
-        switch try AppliedRows.execute(transaction, at: place, context) {
+        switch try AppliedRows.execute(transaction, rules: version, at: place, context) {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
             if let refusal = expansion.charge(execution, of: logged) { return .failure(refusal) }
@@ -102,10 +102,12 @@ private final class AppliedRows: RowSource {
 
     /// The copy of `context` must be released before the next write, which would otherwise copy the write batch.
     @inline(never)
-    static func execute(_ transaction: Transaction, at place: GroupMachine.Place, _ context: ApplyContext)
+    static func execute(
+        _ transaction: Transaction, rules: ClusterVersion, at place: GroupMachine.Place, _ context: ApplyContext
+    )
         throws(EngineError) -> Result<Execution, KeyRefusal>
     {
-        try transaction.result(on: AppliedRows(place, context), version: place.version, isLogged: true)
+        try transaction.result(on: AppliedRows(place, context), version: place.version, isLogged: true, rules: rules)
     }
 
     func row(_ key: [UInt8]) throws -> [UInt8]? { try context.get(place.family, key) }
@@ -121,12 +123,14 @@ private final class AppliedRows: RowSource {
 extension Transaction {
     /// Separates deterministic refusals from storage errors.
     func result(
-        on source: any RowSource, version: UInt64, isLogged: Bool, interruption: RequestBudget.Interruption? = nil
+        on source: any RowSource, version: UInt64, isLogged: Bool, rules: ClusterVersion = .newest,
+        interruption: RequestBudget.Interruption? = nil
     ) throws(EngineError) -> Result<
         Execution, KeyRefusal
     > {
         do {
-            return .success(try execute(on: source, version: version, isLogged: isLogged, interruption: interruption))
+            return .success(
+                try execute(on: source, version: version, isLogged: isLogged, rules: rules, interruption: interruption))
         } catch let error as EngineError {
             throw error
         } catch let refusal as CommandRefusal {
