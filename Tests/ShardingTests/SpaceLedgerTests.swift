@@ -48,6 +48,13 @@ import Testing
         #expect(verdict(1) == .admitted)
     }
 
+    @Test mutating func replicasOnOneFileSystemShareTheBudget() {
+        var report = SpaceReport(.normal, budgetBytes: 100, applied: 1)
+        report.fileSystem = "one"
+        measure([report, report])
+        #expect([verdict(50), verdict(51)] == [.admitted, .refused])
+    }
+
     @Test mutating func deletesAreThrottledButNeverRefused() {
         measure([SpaceReport(.deletesOnly, budgetBytes: 0, applied: 1)])
         #expect(verdict(16 << 20, .delete) == .admitted)

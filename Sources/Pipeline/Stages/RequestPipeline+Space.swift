@@ -52,7 +52,11 @@ extension RequestPipeline {
 
     /// The error for a write that exceeded its allowance.
     func error(lacking size: WriteSize) -> KvError {
-        group?.space.withLedger { $0.fitsAlone(size) } == true ? .diskBusy : .diskFull
+        guard group?.space.withLedger({ $0.fitsAlone(size) }) == true else { return .diskFull }
+        // Every replica executes each attempt, so a large write waits longer: 16 ms per MiB.
+        var error = KvError.diskBusy
+        error.retryAfterMilliseconds += .init(size.bytes >> 16)
+        return error
     }
 
     // MARK: - Before cluster version 4

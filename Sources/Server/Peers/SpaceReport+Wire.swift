@@ -12,13 +12,14 @@ extension SpaceReport {
         self.init(
             Level(rawValue: wire.level) ?? .deletesOnly, budgetBytes: Int(clamping: wire.budgetBytes),
             rowBytesMax: wire.rowBytesMax == 0 ? nil : Int(clamping: wire.rowBytesMax), applied: wire.applied)
+        fileSystem = wire.fileSystem
     }
 }
 
 extension Flotilla_V1_SpaceReport {
     init(_ report: SpaceReport) {
         self.init()
-        (level, applied) = (report.level.rawValue, report.applied)
+        (level, applied, fileSystem) = (report.level.rawValue, report.applied, report.fileSystem)
         (budgetBytes, rowBytesMax) = (UInt64(report.budgetBytes), UInt64(report.rowBytesMax ?? 0))
     }
 }

@@ -27,6 +27,7 @@ package final class SpaceGuard: Sendable {
     private let directory: NodeDirectory
     private let engine: any StorageEngine
     private let log: Logger
+    private let fileSystem: String
     /// The gauge's floor, without the reserve file.
     private let lowBytes: UInt64
     private let state: Mutex<State>
@@ -41,6 +42,7 @@ package final class SpaceGuard: Sendable {
         let lowBytes = UInt64(gauge.floorBytes) - NodeDirectory.reserveBytes
         self.lowBytes = lowBytes
         state = Mutex(State(gauge: gauge))
+        fileSystem = directory.fileSystem?.name ?? ""
         account = SpaceAccount(id: id)
         room = DiskRoom { Self.room(directory, beside: lowBytes) }
         directory.makeReserve()
@@ -88,7 +90,8 @@ package final class SpaceGuard: Sendable {
             sample.engine = try? engine.statistics()
             sample.extents = try? (engine as? any FragmentingEngine)?.freeExtents()
         }
-        let report = gauge.report(sample, applied: applied)
+        var report = gauge.report(sample, applied: applied)
+        report.fileSystem = fileSystem
         state.withLock { ($0.gauge, $0.report) = (gauge, report) }
         if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
         if report.level != .normal, !wasShort {

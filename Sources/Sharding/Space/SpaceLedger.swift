@@ -83,10 +83,15 @@ package struct SpaceLedger: Sendable {
     }
 
     private mutating func limit(by replicas: [Replica]) {
+        // Replicas on one file system have measured the same space.
+        func budget(_ replica: Replica) -> Int {
+            let name = replica.report.fileSystem
+            return replica.report.budgetBytes / (name.isEmpty ? 1 : replicas.count { $0.report.fileSystem == name })
+        }
         level = replicas.map(\.report.level).max() ?? .normal
-        budgetBytes = replicas.map(\.report.budgetBytes).min() ?? SpaceReport.unlimitedBytes
-        reservedMax = replicas.map { $0.mark.released + $0.report.budgetBytes }.min() ?? .max
-        allowance = replicas.map { $0.mark.expanded + $0.report.budgetBytes }.min().map {
+        budgetBytes = replicas.map(budget).min() ?? SpaceReport.unlimitedBytes
+        reservedMax = replicas.map { $0.mark.released + budget($0) }.min() ?? .max
+        allowance = replicas.map { $0.mark.expanded + budget($0) }.min().map {
             WriteAllowance(expandedMax: $0, rowBytesMax: replicas.compactMap(\.report.rowBytesMax).min())
         }
     }

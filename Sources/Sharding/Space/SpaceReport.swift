@@ -27,6 +27,8 @@ package struct SpaceReport: Sendable, Equatable {
     package let rowBytesMax: Int?
     /// The measurement includes the entries up to here.
     package let applied: LogIndex
+    /// Equal for replicas that share a file system; empty if unknown.
+    package var fileSystem: String = ""
 
     package init(_ level: Level, budgetBytes: Int, rowBytesMax: Int? = nil, applied: LogIndex) {
         (self.level, self.rowBytesMax, self.applied) = (level, rowBytesMax, applied)

@@ -420,58 +420,94 @@ public nonisolated struct Flotilla_V1_IdentifyRequest: Sendable {
   public init() {}
 }
 
-public nonisolated struct Flotilla_V1_IdentifyResponse: Sendable {
+public nonisolated struct Flotilla_V1_IdentifyResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var id: UInt64 = 0
+  public var id: UInt64 {
+    get {_storage._id}
+    set {_uniqueStorage()._id = newValue}
+  }
 
-  public var incarnation: Data = Data()
+  public var incarnation: Data {
+    get {_storage._incarnation}
+    set {_uniqueStorage()._incarnation = newValue}
+  }
 
-  public var bootstrap: Data = Data()
+  public var bootstrap: Data {
+    get {_storage._bootstrap}
+    set {_uniqueStorage()._bootstrap = newValue}
+  }
 
   /// The addresses with which the node was started. Founders must agree on them.
-  public var cluster: [String] = []
+  public var cluster: [String] {
+    get {_storage._cluster}
+    set {_uniqueStorage()._cluster = newValue}
+  }
 
   /// The cluster and the group that it belongs to; empty while it doesn't know.
-  public var clusterID: Data = Data()
+  public var clusterID: Data {
+    get {_storage._clusterID}
+    set {_uniqueStorage()._clusterID = newValue}
+  }
 
-  public var identity: Data = Data()
+  public var identity: Data {
+    get {_storage._identity}
+    set {_uniqueStorage()._identity = newValue}
+  }
 
   /// Its disk is nearly full: it shouldn't be made the leader.
-  public var shortOfSpace: Bool = false
+  public var shortOfSpace: Bool {
+    get {_storage._shortOfSpace}
+    set {_uniqueStorage()._shortOfSpace = newValue}
+  }
 
   /// The committed entry that it can't apply for want of a shard; 0: none.
-  public var blockedAt: UInt64 = 0
+  public var blockedAt: UInt64 {
+    get {_storage._blockedAt}
+    set {_uniqueStorage()._blockedAt = newValue}
+  }
 
   /// Its directory has, or has had, the rows of a member.
-  public var wasMember: Bool = false
+  public var wasMember: Bool {
+    get {_storage._wasMember}
+    set {_uniqueStorage()._wasMember = newValue}
+  }
 
   /// Forms in which its engine takes families.
-  public var formats: [String] = []
+  public var formats: [String] {
+    get {_storage._formats}
+    set {_uniqueStorage()._formats = newValue}
+  }
 
   /// The newest cluster version that its build supports; 0 in releases cada8d8 and 70b7754.
-  public var newestVersion: UInt32 = 0
+  public var newestVersion: UInt32 {
+    get {_storage._newestVersion}
+    set {_uniqueStorage()._newestVersion = newValue}
+  }
 
   /// It would give leadership up again, because its certificate has expired or a shard is quarantined.
-  public var declinesLeadership: Bool = false
+  public var declinesLeadership: Bool {
+    get {_storage._declinesLeadership}
+    set {_uniqueStorage()._declinesLeadership = newValue}
+  }
 
   /// Absent before release 0.3.0, and until the replica runs.
   public var space: Flotilla_V1_SpaceReport {
-    get {_space ?? Flotilla_V1_SpaceReport()}
-    set {_space = newValue}
+    get {_storage._space ?? Flotilla_V1_SpaceReport()}
+    set {_uniqueStorage()._space = newValue}
   }
   /// Returns true if `space` has been explicitly set.
-  public var hasSpace: Bool {self._space != nil}
+  public var hasSpace: Bool {_storage._space != nil}
   /// Clears the value of `space`. Subsequent reads from it will return its default value.
-  public mutating func clearSpace() {self._space = nil}
+  public mutating func clearSpace() {_uniqueStorage()._space = nil}
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
-  fileprivate var _space: Flotilla_V1_SpaceReport? = nil
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 /// What a replica can still write to its disk.
@@ -490,6 +526,9 @@ public nonisolated struct Flotilla_V1_SpaceReport: Sendable {
   public var rowBytesMax: UInt64 = 0
 
   public var applied: UInt64 = 0
+
+  /// Equal for replicas that share a file system; empty if unknown.
+  public var fileSystem: String = String()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1663,91 +1702,151 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
   public static let protoMessageName: String = _protobuf_package + ".IdentifyResponse"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}incarnation\0\u{1}bootstrap\0\u{1}cluster\0\u{3}cluster_id\0\u{1}identity\0\u{3}short_of_space\0\u{3}blocked_at\0\u{3}was_member\0\u{1}formats\0\u{3}newest_version\0\u{3}declines_leadership\0\u{1}space\0")
 
+  fileprivate class _StorageClass {
+    var _id: UInt64 = 0
+    var _incarnation: Data = Data()
+    var _bootstrap: Data = Data()
+    var _cluster: [String] = []
+    var _clusterID: Data = Data()
+    var _identity: Data = Data()
+    var _shortOfSpace: Bool = false
+    var _blockedAt: UInt64 = 0
+    var _wasMember: Bool = false
+    var _formats: [String] = []
+    var _newestVersion: UInt32 = 0
+    var _declinesLeadership: Bool = false
+    var _space: Flotilla_V1_SpaceReport? = nil
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _id = source._id
+      _incarnation = source._incarnation
+      _bootstrap = source._bootstrap
+      _cluster = source._cluster
+      _clusterID = source._clusterID
+      _identity = source._identity
+      _shortOfSpace = source._shortOfSpace
+      _blockedAt = source._blockedAt
+      _wasMember = source._wasMember
+      _formats = source._formats
+      _newestVersion = source._newestVersion
+      _declinesLeadership = source._declinesLeadership
+      _space = source._space
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
-      case 2: try { try decoder.decodeSingularBytesField(value: &self.incarnation) }()
-      case 3: try { try decoder.decodeSingularBytesField(value: &self.bootstrap) }()
-      case 4: try { try decoder.decodeRepeatedStringField(value: &self.cluster) }()
-      case 5: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
-      case 6: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
-      case 7: try { try decoder.decodeSingularBoolField(value: &self.shortOfSpace) }()
-      case 8: try { try decoder.decodeSingularUInt64Field(value: &self.blockedAt) }()
-      case 9: try { try decoder.decodeSingularBoolField(value: &self.wasMember) }()
-      case 10: try { try decoder.decodeRepeatedStringField(value: &self.formats) }()
-      case 11: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
-      case 12: try { try decoder.decodeSingularBoolField(value: &self.declinesLeadership) }()
-      case 13: try { try decoder.decodeSingularMessageField(value: &self._space) }()
-      default: break
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._id) }()
+        case 2: try { try decoder.decodeSingularBytesField(value: &_storage._incarnation) }()
+        case 3: try { try decoder.decodeSingularBytesField(value: &_storage._bootstrap) }()
+        case 4: try { try decoder.decodeRepeatedStringField(value: &_storage._cluster) }()
+        case 5: try { try decoder.decodeSingularBytesField(value: &_storage._clusterID) }()
+        case 6: try { try decoder.decodeSingularBytesField(value: &_storage._identity) }()
+        case 7: try { try decoder.decodeSingularBoolField(value: &_storage._shortOfSpace) }()
+        case 8: try { try decoder.decodeSingularUInt64Field(value: &_storage._blockedAt) }()
+        case 9: try { try decoder.decodeSingularBoolField(value: &_storage._wasMember) }()
+        case 10: try { try decoder.decodeRepeatedStringField(value: &_storage._formats) }()
+        case 11: try { try decoder.decodeSingularUInt32Field(value: &_storage._newestVersion) }()
+        case 12: try { try decoder.decodeSingularBoolField(value: &_storage._declinesLeadership) }()
+        case 13: try { try decoder.decodeSingularMessageField(value: &_storage._space) }()
+        default: break
+        }
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.id != 0 {
-      try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._id != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._id, fieldNumber: 1)
+      }
+      if !_storage._incarnation.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._incarnation, fieldNumber: 2)
+      }
+      if !_storage._bootstrap.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._bootstrap, fieldNumber: 3)
+      }
+      if !_storage._cluster.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._cluster, fieldNumber: 4)
+      }
+      if !_storage._clusterID.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._clusterID, fieldNumber: 5)
+      }
+      if !_storage._identity.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._identity, fieldNumber: 6)
+      }
+      if _storage._shortOfSpace != false {
+        try visitor.visitSingularBoolField(value: _storage._shortOfSpace, fieldNumber: 7)
+      }
+      if _storage._blockedAt != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._blockedAt, fieldNumber: 8)
+      }
+      if _storage._wasMember != false {
+        try visitor.visitSingularBoolField(value: _storage._wasMember, fieldNumber: 9)
+      }
+      if !_storage._formats.isEmpty {
+        try visitor.visitRepeatedStringField(value: _storage._formats, fieldNumber: 10)
+      }
+      if _storage._newestVersion != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._newestVersion, fieldNumber: 11)
+      }
+      if _storage._declinesLeadership != false {
+        try visitor.visitSingularBoolField(value: _storage._declinesLeadership, fieldNumber: 12)
+      }
+      try { if let v = _storage._space {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      } }()
     }
-    if !self.incarnation.isEmpty {
-      try visitor.visitSingularBytesField(value: self.incarnation, fieldNumber: 2)
-    }
-    if !self.bootstrap.isEmpty {
-      try visitor.visitSingularBytesField(value: self.bootstrap, fieldNumber: 3)
-    }
-    if !self.cluster.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.cluster, fieldNumber: 4)
-    }
-    if !self.clusterID.isEmpty {
-      try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 5)
-    }
-    if !self.identity.isEmpty {
-      try visitor.visitSingularBytesField(value: self.identity, fieldNumber: 6)
-    }
-    if self.shortOfSpace != false {
-      try visitor.visitSingularBoolField(value: self.shortOfSpace, fieldNumber: 7)
-    }
-    if self.blockedAt != 0 {
-      try visitor.visitSingularUInt64Field(value: self.blockedAt, fieldNumber: 8)
-    }
-    if self.wasMember != false {
-      try visitor.visitSingularBoolField(value: self.wasMember, fieldNumber: 9)
-    }
-    if !self.formats.isEmpty {
-      try visitor.visitRepeatedStringField(value: self.formats, fieldNumber: 10)
-    }
-    if self.newestVersion != 0 {
-      try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 11)
-    }
-    if self.declinesLeadership != false {
-      try visitor.visitSingularBoolField(value: self.declinesLeadership, fieldNumber: 12)
-    }
-    try { if let v = self._space {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_IdentifyResponse, rhs: Flotilla_V1_IdentifyResponse) -> Bool {
-    if lhs.id != rhs.id {return false}
-    if lhs.incarnation != rhs.incarnation {return false}
-    if lhs.bootstrap != rhs.bootstrap {return false}
-    if lhs.cluster != rhs.cluster {return false}
-    if lhs.clusterID != rhs.clusterID {return false}
-    if lhs.identity != rhs.identity {return false}
-    if lhs.shortOfSpace != rhs.shortOfSpace {return false}
-    if lhs.blockedAt != rhs.blockedAt {return false}
-    if lhs.wasMember != rhs.wasMember {return false}
-    if lhs.formats != rhs.formats {return false}
-    if lhs.newestVersion != rhs.newestVersion {return false}
-    if lhs.declinesLeadership != rhs.declinesLeadership {return false}
-    if lhs._space != rhs._space {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._id != rhs_storage._id {return false}
+        if _storage._incarnation != rhs_storage._incarnation {return false}
+        if _storage._bootstrap != rhs_storage._bootstrap {return false}
+        if _storage._cluster != rhs_storage._cluster {return false}
+        if _storage._clusterID != rhs_storage._clusterID {return false}
+        if _storage._identity != rhs_storage._identity {return false}
+        if _storage._shortOfSpace != rhs_storage._shortOfSpace {return false}
+        if _storage._blockedAt != rhs_storage._blockedAt {return false}
+        if _storage._wasMember != rhs_storage._wasMember {return false}
+        if _storage._formats != rhs_storage._formats {return false}
+        if _storage._newestVersion != rhs_storage._newestVersion {return false}
+        if _storage._declinesLeadership != rhs_storage._declinesLeadership {return false}
+        if _storage._space != rhs_storage._space {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1755,7 +1854,7 @@ nonisolated extension Flotilla_V1_IdentifyResponse: SwiftProtobuf.Message, Swift
 
 nonisolated extension Flotilla_V1_SpaceReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SpaceReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}level\0\u{3}budget_bytes\0\u{3}row_bytes_max\0\u{1}applied\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}level\0\u{3}budget_bytes\0\u{3}row_bytes_max\0\u{1}applied\0\u{3}file_system\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1767,6 +1866,7 @@ nonisolated extension Flotilla_V1_SpaceReport: SwiftProtobuf.Message, SwiftProto
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.budgetBytes) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.rowBytesMax) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
+      case 5: try { try decoder.decodeSingularStringField(value: &self.fileSystem) }()
       default: break
       }
     }
@@ -1785,6 +1885,9 @@ nonisolated extension Flotilla_V1_SpaceReport: SwiftProtobuf.Message, SwiftProto
     if self.applied != 0 {
       try visitor.visitSingularUInt64Field(value: self.applied, fieldNumber: 4)
     }
+    if !self.fileSystem.isEmpty {
+      try visitor.visitSingularStringField(value: self.fileSystem, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1793,6 +1896,7 @@ nonisolated extension Flotilla_V1_SpaceReport: SwiftProtobuf.Message, SwiftProto
     if lhs.budgetBytes != rhs.budgetBytes {return false}
     if lhs.rowBytesMax != rhs.rowBytesMax {return false}
     if lhs.applied != rhs.applied {return false}
+    if lhs.fileSystem != rhs.fileSystem {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
