@@ -25,7 +25,9 @@ def start_with_full_pipe(node):
         while True:
             os.write(writer, b"\n" * 4096)
     os.set_blocking(writer, True)
-    node.process = subprocess.Popen([PROGRAM, *node.arguments()], stdin=subprocess.DEVNULL, stderr=writer)
+    # Swift's crash reporter resumes a process after a signal that was sent to it.
+    environment = dict(os.environ, SWIFT_BACKTRACE="enable=no")
+    node.process = subprocess.Popen([PROGRAM, *node.arguments()], stderr=writer, env=environment)
     os.close(writer)
     return open(reader, "rb")
 
@@ -62,8 +64,9 @@ def queued_log_lines_survive_a_crash_and_lost_ones_are_counted(engine):
         with start_with_full_pipe(node) as pipe:
             require("flotilla_log_lines_dropped_total 0" in wait_for("metrics", metrics), "lines were dropped")
             node.signal(signal.SIGABRT)
-            require(b"warning: --cache-size 16000000 exceeds" in pipe.read(), "the warning is missing")
+            text = pipe.read1(1 << 20)
             require(node.process.wait(timeout=60) == -signal.SIGABRT, "the signal did not end the node")
+            require(b"warning: --cache-size 16000000 exceeds" in text + pipe.read(), "the warning is missing")
         start_with_full_pipe(node).close()
         wait_for("dropped lines", lambda: re.search(r"flotilla_log_lines_dropped_total [1-9]", metrics()))
 
