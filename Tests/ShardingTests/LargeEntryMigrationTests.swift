@@ -1,4 +1,5 @@
 import Engines
+import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -19,7 +20,7 @@ import Testing
         }
         var copy = StagedShard(
             hashes: try source.reader.hashes(0), sessions: 0, through: try source.reader.applied().position.index)
-        try source.reply("copy {t}a {t}b")
+        try source.execute(KeyStep(bytes("{t}a"), .copy(to: bytes("{t}b"), replaces: false)).command)
         let whole = try #require(try source.reader.changes(of: epoch, after: copy.through, bytesMax: 500))
         #expect(whole.rows.count > 300 && !whole.endsInsideEntry)
 
