@@ -176,11 +176,19 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
     }
 
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
-        emit { world, node in world.after(milliseconds, on: node) { _ in body() } }
+        emit { world, node in world.after(milliseconds + world.delay(8), on: node) { _ in body() } }
     }
 
     func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
-        emit { world, node in world.after(world.delay(8), on: node) { _ in body(SimpleScripts()) } }
+        emit { [outbox] world, node in
+            world.after(world.delay(8), on: node) { world in
+                // Scripts take time, so their proposals come later than their snapshot.
+                let earlier = exchange(&outbox.effects, with: [])
+                body(SimpleScripts())
+                let outputs = exchange(&outbox.effects, with: earlier)
+                world.after(world.delay(12), on: node) { _ in outbox.effects += outputs }
+            }
+        }
         return true
     }
 
