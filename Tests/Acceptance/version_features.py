@@ -15,6 +15,9 @@ from redis_checks import Line
 VERSION_4_PROTECTIONS = [
     "results above 1 KiB for retried string commands and transactions",
     "quorum confirmation of scripts",
+    "work limits for expiry and repeated scans",
+    "scripts that commit while many keys expire",
+    "exact admission of writes on a nearly full disk",
 ]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"

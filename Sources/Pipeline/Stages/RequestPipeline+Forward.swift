@@ -51,9 +51,10 @@ extension RequestPipeline {
         case .execute(let batch):
             // The released form shares its values with the request, while an encoded batch is a copy.
             // It also turns a type error into a refusal, which a Redis transaction must not get.
+            // A copy may take long, and the leader sends keepalives only for a batch.
             let isNative =
                 batch.first.isStrict || batch.first.form != .transaction
-                || batch.first.traits.isDisjoint(with: [.returnsValues, .needsString])
+                || batch.first.traits.isDisjoint(with: [.returnsValues, .needsString, .logged])
             if batch.count == 1 && isNative || !supports(.commandBatches),
                 let released = batch.first.releasedRequest(request.session)
             {

@@ -33,6 +33,9 @@ struct UpgradeOutput: Encodable {
         .absenceGuards: "WATCH on absent keys",
         .largeResults: "results above 1 KiB for retried string commands and transactions",
         .scriptConfirmation: "quorum confirmation of scripts",
+        .requestBudgets: "work limits for expiry and repeated scans",
+        .scriptTimes: "scripts that commit while many keys expire",
+        .writeAllowances: "exact admission of writes on a nearly full disk",
     ]
 
     var state: State
