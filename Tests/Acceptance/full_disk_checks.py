@@ -16,7 +16,9 @@ def copy_until_refused(disks):
         disks.run([("RPUSH", "{l}", *(os.urandom(10_000) for _ in range(100)))])
     lines = [disks.connect() for _ in range(8)]
     with ThreadPoolExecutor(len(lines)) as pool:
-        results = pool.map(lambda n: disks.offer([("COPY", "{l}", f"{{l}}{n}.{m}") for m in range(2)], lines[n]), range(8))
+        results = pool.map(
+            lambda n: disks.offer([("COPY", "{l}", f"{{l}}{n}.{m}") for m in range(2)], lines[n]), range(8)
+        )
         copies = sum(map(sum, results))
     require(0 < copies < 16, f"{copies} of 16 copies were executed")
     require(disks.line.ask("DBSIZE") == b":%d" % (copies + 1), "a refused copy exists")

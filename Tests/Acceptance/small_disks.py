@@ -67,7 +67,9 @@ def small_disks(engine, above_floor, shards=1):
     """`above_floor` has the usable MiB of each replica."""
     own_mounts()
     options = ["--resp-proxy", "--resp-flush"]
-    with Cluster(engine, groups=(100,), replicas=len(above_floor), controllers=1, shards=shards, resp=options) as cluster:
+    with Cluster(
+        engine, groups=(100,), replicas=len(above_floor), controllers=1, shards=shards, resp=options
+    ) as cluster:
         if len(above_floor) > 1:
             # Beside other checks, a large copy can look like a stalled disk.
             cluster.group_options = ["--election-timeout", "3000"]

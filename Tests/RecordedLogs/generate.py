@@ -170,6 +170,9 @@ def group_log(version):
         ran_at = now()
         log.append((20, 17, 0, 0, 0, 1, "lease", 1, "x", 0, 2, 50))
         log.extend((20, 17, 0, 0, 0, 2, "lease", 36, ran_at, "\0", 0, "lease", *step) for step in [(6, 0, 0), (2, 0)])
+        # Appends to the large value: within the allowance, over its total, over its row size, and within it again.
+        for allowance in [(3000, 0), (3000, 0), (9000, 1, 1024), (9000, 1, 4096)]:
+            log.append((20, 31, *allowance, 17, 1, origin, session(), 0, 0, 1, "large", 3, "y"))
     return log + [(9,)] * 20
 
 

@@ -41,10 +41,9 @@ import Testing
 
     @Test(arguments: [true, false]) mutating func aStuckOrSilentFollowerStopsCounting(isSilent: Bool) {
         let full = SpaceReport(.removalsOnly, budgetBytes: 100, applied: 1)
-        measure([full])
-        measure([full], now: 60_000)
+        for second: Milliseconds in 0...20 { measure([full], now: second * 1_000) }
         #expect(verdict(1) == .refused)
-        measure([isSilent ? nil : full], commit: 2, now: 70_000)
+        for second: Milliseconds in 21...30 { measure([isSilent ? nil : full], commit: 2, now: second * 1_000) }
         #expect(verdict(1) == .admitted)
     }
 

@@ -1,5 +1,5 @@
-internal import FlotillaProtos
 internal import FlotillaSharding
+internal import Wire
 
 extension SpaceReport {
     /// A peer that sends no report limits writes only if it is short of space and the quorum needs it.
