@@ -51,6 +51,7 @@ def full_disk_with_scattered_free_pages_takes_deletes(engine):
         large = disks.fill("large", 500_000)
         require(disks.line.ask("STRLEN", keys[1]) == b":7000", "a value cannot be read")
         disks.run([("DEL", key) for key in keys[1::2] + large])
+        wait_for("space for the largest value", lambda: disks.offer([("SET", "largest", bytes(8 << 20))])[0])
         disks.require_recovery(40)
 
 

@@ -86,6 +86,13 @@ import Testing
         #expect(report(free: 10, runs: [2: 16_000]).level != .normal)
     }
 
+    @Test mutating func onlyNearlyEmptyFilesOnAFullDiskAreRewritten() {
+        for (free, reusable, rewrites): (Int, UInt64, Bool) in [(40, 990, true), (40, 900, false), (500, 990, false)] {
+            _ = report(free: free, files: 1_000, reusable: reusable)
+            #expect(gauge.wantsRewrite == rewrites)
+        }
+    }
+
     @Test mutating func reusablePagesNeedSpaceForTheWAL() {
         #expect(report(free: 40, reusable: 1_000).budgetBytes == 10 << 20)
         #expect(report(free: 20, reusable: 1_000).level != .normal)

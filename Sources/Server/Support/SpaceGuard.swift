@@ -119,22 +119,35 @@ package final class SpaceGuard: Sendable {
     func reclaim(removeSpareFiles: @Sendable () -> Void) async {
         var (compactedAt, idleRounds): (LogIndex?, Int) = (nil, 0)
         while (try? await Task.sleep(for: .seconds(1))) != nil {
-            let needsReserve = state.withLock { exchange(&$0.hasFailedWrite, with: false) } || isShort
+            let rewrites = gauge.wantsRewrite
+            let needsReserve = state.withLock { exchange(&$0.hasFailedWrite, with: false) } || isShort || rewrites
             guard needsReserve || gauge.wantsCompaction else {
                 directory.makeReserve()
                 continue
             }
             removeSpareFiles()
             idleRounds += 1
-            guard report?.applied != compactedAt || needsReserve && idleRounds >= Self.idleCompactionRounds else {
+            guard
+                report?.applied != compactedAt
+                    || needsReserve && idleRounds >= (rewrites ? 1 : Self.idleCompactionRounds)
+            else {
                 continue
             }
             (compactedAt, idleRounds) = (report?.applied, 0)
             // A compaction takes space before it frees any.
             if needsReserve { directory.releaseReserve() }
-            do { try await offloadLong { [engine] in try engine.compact() } } catch {
+            do { try await offloadLong { try self.compact(rewriting: rewrites) } } catch {
                 log.warning("compacting: \(error)")
             }
+        }
+    }
+
+    private func compact(rewriting: Bool) throws(EngineError) {
+        try engine.compact()
+        guard rewriting, let engine = engine as? any CompactableEngine else { return }
+        do throws(EngineError) { try engine.rewrite(CompactionProgress()) } catch {
+            // It may fit after more deletes.
+            if !error.isForWantOfRoom { throw error }
         }
     }
 }

@@ -35,6 +35,10 @@ package struct SpaceGauge: Sendable {
     /// The extent that the log entry of a large delete needs.
     private static let deleteExtentBytes: Int = 1 << 20
     private static let retainedLogBytesMin: Int = 2 << 20
+    /// With this much above the floor, the file system alone takes the largest request.
+    private static let largestWriteBytes: Int = 136 << 20
+    /// A rewrite blocks writes, so only this much data is rewritten without the operator.
+    private static let rewrittenBytesMax: Int = 32 << 20
 
     package let floorBytes: Int
     package private(set) var level: SpaceReport.Level = .normal
@@ -42,27 +46,33 @@ package struct SpaceGauge: Sendable {
     package private(set) var usableBytes: Int = SpaceReport.unlimitedBytes
     /// The size of the engine's files before the current shortage.
     private var normalStorageBytes: Int?
+    /// Large writes depend on free pages in the engine's files, which cannot always take them.
+    private var reliesOnFreePages: Bool = false
+    /// The files are nearly empty, so a short rewrite would return their free pages to the file system.
+    package private(set) var wantsRewrite: Bool = false
 
     package init(headroomBytes: Int) { floorBytes = headroomBytes + Self.recoveryBytes }
 
     /// The applied Raft log shrinks as the disk fills, so that deletes reuse its space.
-    package var retainedLogBytes: Int { max(usableBytes / 4, Self.retainedLogBytesMin) }
-    package var wantsCompaction: Bool { usableBytes < Self.recoveryBytes }
+    package var retainedLogBytes: Int { max(reliesOnFreePages ? 0 : usableBytes / 4, Self.retainedLogBytesMin) }
+    package var wantsCompaction: Bool { usableBytes < Self.recoveryBytes || reliesOnFreePages }
 
     /// Whether a sample should include the engine's statistics, which cost more than the free space.
     package func isLimited(freeBytes: Int) -> Bool { freeBytes - floorBytes < SpaceReport.ampleBytes }
 
     package mutating func report(_ sample: Sample, applied: LogIndex) -> SpaceReport {
         var rowBytesMax: Int?
+        let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)
         if let extents = sample.extents {
             (usableBytes, rowBytesMax) = usable(free: sample.freeBytes, extents)
         } else {
             // Rows reach reusable pages through a WAL, which needs space on the file system once.
-            let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)
             let staged = 2 * (sample.freeBytes - Self.recoveryBytes / 2)
             usableBytes = max(sample.freeBytes - floorBytes, min(sample.freeBytes + reusable - floorBytes, staged))
         }
         let storage = sample.engine.map { Int(clamping: $0.storageBytes) }
+        reliesOnFreePages = reusable >= Self.recoveryBytes && sample.freeBytes - floorBytes < Self.largestWriteBytes
+        wantsRewrite = reliesOnFreePages && (storage ?? 0) - reusable <= min(Self.rewrittenBytesMax, reusable / 4)
         if !sample.isStalled, usableBytes >= Self.usableBytesMin * (level == .normal ? 1 : 2) {
             (level, normalStorageBytes) = (.normal, storage)
             let budget = usableBytes / Self.budgetDivisor
