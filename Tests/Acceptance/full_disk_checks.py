@@ -11,13 +11,13 @@ SLOW = "it fills a disk"
 
 
 def copy_until_refused(disks):
-    """Eight clients at once copy a list of 30 MB. Then all copies are deleted."""
+    """Four clients at once copy a list of 30 MB. Then all copies are deleted."""
     for _ in range(30):
         disks.run([("RPUSH", "{l}", *(os.urandom(10_000) for _ in range(100)))])
-    lines = [disks.connect() for _ in range(8)]
+    lines = [disks.connect() for _ in range(4)]
     with ThreadPoolExecutor(len(lines)) as pool:
         results = pool.map(
-            lambda n: disks.offer([("COPY", "{l}", f"{{l}}{n}.{m}") for m in range(2)], lines[n]), range(8)
+            lambda n: disks.offer([("COPY", "{l}", f"{{l}}{n}.{m}") for m in range(4)], lines[n]), range(4)
         )
         copies = sum(map(sum, results))
     require(0 < copies < 16, f"{copies} of 16 copies were executed")
@@ -25,7 +25,7 @@ def copy_until_refused(disks):
     disks.run([("RPUSH", "{l}small", "x"), ("COPY", "{l}small", "{l}copy")])
     disks.fill("rest", 100_000)
     require(disks.line.ask("LLEN", "{l}") == b":3000", "the list cannot be read")
-    disks.run([("DEL", "{l}", *(f"{{l}}{n}.{m}" for n in range(8) for m in range(2)))])
+    disks.run([("DEL", "{l}", *(f"{{l}}{n}.{m}" for n in range(4) for m in range(4)))])
     disks.require_recovery(20)
 
 

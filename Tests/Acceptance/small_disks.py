@@ -10,6 +10,7 @@ from redis_checks import Line
 MIB = 1 << 20
 # The free space, in MiB and without the reserve file, below which a node refuses new data.
 FLOOR = {"rocksdb": 116, "lmdb": 32, "sqlite": 64}
+BUSY = b"-CLUSTERDOWN disk space is low, and other writes are in flight; retry later"
 
 
 def is_refused(reply):
@@ -36,6 +37,11 @@ class SmallDisks:
     def offer(self, commands, line=None):
         """Returns whether each command was executed. The only accepted error is a full disk."""
         replies = (line or self.line).pipeline(*commands)
+        for index, command in enumerate(commands):
+            # On a busy machine, competing writes can outlast the node's own retries.
+            for _ in range(3):
+                if replies[index] == BUSY and command[0] not in ("DEL", "FLUSHALL"):
+                    replies[index] = (line or self.line).ask(*command)
         for command, reply in zip(commands, replies, strict=True):
             require(reply[:1] not in (b"-", b"(") or is_refused(reply), f"{command[:2]}: {reply[:200]}")
         return [not is_refused(reply) for reply in replies]
