@@ -1,4 +1,4 @@
-"""Small requests that cost much, and the largest requests. Each checks its result; `scripts/bench costly` times them."""
+"""Costly requests and the largest requests. Each checks its result; `scripts/bench costly` times them."""
 
 import contextlib
 import json
@@ -51,7 +51,8 @@ def loaded_group(engine):
             for start in range(0, MEMBERS, 5_000):
                 line.ask("ZADD", "z", *(word for n in range(start, start + 5_000) for word in (n + 0.5, f"member{n}")))
             for start in range(100_000, 130_000, 1_000):
-                line.ask("RPUSH", "json", *(json.dumps({"identifier": n, "x": "x" * 245}) for n in range(start, start + 1_000)))
+                items = [json.dumps({"identifier": n, "x": "x" * 245}) for n in range(start, start + 1_000)]
+                line.ask("RPUSH", "json", *items)
         yield cluster
 
 
