@@ -52,6 +52,16 @@ import Testing
         #expect(replies.map { $0.split(separator: " ").count } == [1, 6_002, 1, 1] && node.offloads == 1)
     }
 
+    @Test func bitScansByWordRespectTheirRange() throws {
+        let ones = [3, 70, 71, 130, 199]
+        for bit in ones { try client.run("SETBIT b \(bit) 1") }
+        for (start, end) in [0, 4, 8, 71, 72].flatMap({ start in [72, 129, 135, 198, 199].map { (start, $0) } }) {
+            let found = ones.filter((start...end).contains)
+            let replies = try client.run("BITCOUNT b \(start) \(end) BIT|BITPOS b 1 \(start) \(end) BIT")
+            #expect(replies == ["\(found.count)", "\(found.first ?? -1)"])
+        }
+    }
+
     @Test func theScriptsOfATransactionShareOneBudget() throws {
         func exec(_ key: (Int) -> String) throws -> String? {
             let scripts = (0..<200).map { "EVAL SETBIT,{b}\(key($0)),67108863,1 1 b|" }

@@ -60,13 +60,25 @@ enum BitCommands {
         return range.lowerBound * unit..<range.upperBound * unit
     }
 
-    /// Visits the bytes of a range of bits, each with the mask of its bits in the range.
+    /// Visits a range of bits in big-endian words, each with its first bit's offset and the mask of its bits in the range.
     @inline(__always)
-    private static func visit(_ bits: Range<Int>, _ body: (_ index: Int, _ mask: UInt8) -> Bool) {
-        for index in bits.lowerBound / 8..<(bits.upperBound + 7) / 8 {
-            let head: UInt8 = 0xff &>> UInt8(max(0, bits.lowerBound - index * 8))
-            let tail: UInt8 = 0xff &<< UInt8(max(0, index * 8 + 8 - bits.upperBound))
-            guard body(index, head & tail) else { return }
+    private static func visit(
+        _ bits: Range<Int>, of value: [UInt8], _ body: (_ offset: Int, _ word: UInt64, _ mask: UInt64) -> Bool
+    ) {
+        value.withUnsafeBytes { bytes in
+            var offset = bits.lowerBound / 8 * 8
+            while offset < bits.upperBound {
+                if offset >= bits.lowerBound, offset + 64 <= bits.upperBound {
+                    let word = bytes.loadUnaligned(fromByteOffset: offset / 8, as: UInt64.self)
+                    guard body(offset, word.bigEndian, .max) else { return }
+                    offset += 64
+                } else {
+                    let head: UInt8 = 0xff &>> UInt8(max(0, bits.lowerBound - offset))
+                    let tail: UInt8 = 0xff &<< UInt8(max(0, offset + 8 - bits.upperBound))
+                    guard body(offset, UInt64(bytes[offset / 8]) << 56, UInt64(head & tail) << 56) else { return }
+                    offset += 8
+                }
+            }
         }
     }
 
@@ -74,8 +86,8 @@ enum BitCommands {
         guard let value = try string(try call.next(), call)?.value else { return .integer(0) }
         guard call.remaining != 1 else { throw ReplyError.syntax }
         var count: Int = 0
-        visit(try range(call, bytes: value.count, rejectsInverted: true)) {
-            count += (value[$0] & $1).nonzeroBitCount
+        visit(try range(call, bytes: value.count, rejectsInverted: true), of: value) { _, word, mask in
+            count += (word & mask).nonzeroBitCount
             return true
         }
         return .integer(count)
@@ -89,9 +101,9 @@ enum BitCommands {
         let bits: Range<Int> = try range(call, bytes: value.count, rejectsInverted: false)
         // Without an end, the string counts as padded with zeros.
         var found: Int = bit == 0 && !hasEnd && !bits.isEmpty ? bits.upperBound : -1
-        visit(bits) { index, mask in
-            let matches: UInt8 = (bit == 1 ? value[index] : ~value[index]) & mask
-            if matches != 0 { found = index * 8 + matches.leadingZeroBitCount }
+        visit(bits, of: value) { offset, word, mask in
+            let matches = (bit == 1 ? word : ~word) & mask
+            if matches != 0 { found = offset + matches.leadingZeroBitCount }
             return matches == 0
         }
         return .integer(found)
