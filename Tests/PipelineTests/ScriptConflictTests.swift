@@ -78,6 +78,25 @@ import Testing
         #expect(try TestConnection(node).run("\(attempt)|\(attempt)|GET a") == ["OK", "1", "OK", "1", "2"])
     }
 
+    @Test func retriesHoldASlotForABoundedTime() throws {
+        node.duringScript = { [node] in
+            node.advance(milliseconds: 6_000)
+            try node.put("a", "\(node.scriptRuns)")
+        }
+        #expect(try TestConnection(node).run("EVAL INCR,a 1 a|INCR a") == ["busy", "4"])
+    }
+
+    @Test func aWatchSeesAWriteWhileAReadOnlyScriptIsQueued() throws {
+        let client = TestConnection(node)
+        try client.run("WATCH a|MULTI|EVAL_RO GET,{a}s 1 a")
+        client.send("EXEC")
+        try node.step()
+        let queued = exchange(&node.tasks, with: [])
+        try TestConnection(node).run("SET a 1|SET {a}s new|DEL a")
+        node.tasks = queued
+        #expect(try client.run() == ["nil"] && node.scriptRuns == 1)
+    }
+
     @Test func aWatchAbortsReadOnlyScripts() throws {
         #expect(try TestConnection(node).run("WATCH a|SET a 1|DEL a|MULTI|EVAL_RO GET,a 1 a|EXEC").last == "nil")
     }

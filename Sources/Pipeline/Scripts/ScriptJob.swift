@@ -16,7 +16,9 @@ package enum ScriptLane: Sendable { case writing, reading }
 ///                                └── slot held ──┘ conflict
 struct ScriptJob: Sendable {
     private static let conflictsMax: Int = 16
-    private static let leadMax: UInt64 = 4_000
+    private static let leadMax: UInt64 = 20_000
+    /// No further retry starts once retries have held the slot for so many milliseconds.
+    private static let heldMax: UInt64 = 10_000
 
     let request: Request
     let transaction: Transaction
@@ -27,6 +29,7 @@ struct ScriptJob: Sendable {
     /// An entry of this request has been applied, so every later snapshot and clock reading is newer than the request.
     var isRetry: Bool = false
     var conflicts: Int = 0
+    var heldMilliseconds: UInt64 = 0
     /// The length of its last run.
     var milliseconds: UInt64 = 0
     /// The milliseconds for which all keys of its last run were still live.
@@ -34,7 +37,7 @@ struct ScriptJob: Sendable {
     /// A key of an earlier run expired before that run was applied.
     var racesExpiry: Bool = false
 
-    var hasTooManyConflicts: Bool { conflicts > Self.conflictsMax }
+    var hasTooManyConflicts: Bool { conflicts > Self.conflictsMax || heldMilliseconds > Self.heldMax }
 
     /// How far ahead of the clock it runs, in milliseconds. Keys that expire during the run are then absent from its start.
     var lead: UInt64 { racesExpiry ? min(milliseconds * 3 / 2 + 2, Self.leadMax) : 0 }
@@ -59,9 +62,24 @@ extension RequestPipeline {
         let job = ScriptJob(request: request, transaction: transaction, isReadOnly: isReadOnly)
         guard isReadOnly else { return scripts.enqueue(.run(job), self) }
         guard !request.isSlotlessScript else { return readingScripts.enqueue(.run(job), self) }
+        passBarrier(job, in: group) { self.readingScripts.enqueue(.run(job), self) }
+    }
+
+    /// Replies with the result of a run without writes.
+    func finishRead(_ job: ScriptJob, _ outcome: CommandOutcome, in group: any GroupReplica) {
+        guard job.transaction.guards.contains(where: { $0.absentSince > 0 }) else {
+            return reply(to: job.request, executed: outcome)
+        }
+        // Only apply knows whether an absent key was written and deleted again before the snapshot.
+        passBarrier(job, in: group) { self.reply(to: job.request, executed: outcome) }
+    }
+
+    /// Ends the request instead of calling `then` if the entry fails or a guard does not hold.
+    private func passBarrier(_ job: ScriptJob, in group: any GroupReplica, then: @escaping @Sendable () -> Void) {
+        let request = job.request
         group.propose([job.barrier], isUrgent: false) { [self] _, result in
             switch result {
-            case .success(.transacted(let outcome)) where outcome.isCarriedOut: readingScripts.enqueue(.run(job), self)
+            case .success(.transacted(let outcome)) where outcome.isCarriedOut: then()
             case .failure(let error) where error.code == .outcomeUnknown: reroute(request, after: group.notLeader())
             default: applied(request, result)
             }

@@ -73,6 +73,7 @@ struct ScriptProposal: Sendable {
         var (job, effects) = attempts[index]
         // A later script may have lost only because it had seen the writes of an earlier one.
         job.conflicts += index == 0 ? 1 : 0
+        if job.isRetry { job.heldMilliseconds += max(job.milliseconds, job.lead) }
         job.isRetry = true
         if job.liveFor <= max(pipeline.host.milliseconds, time) - time + 1 { job.racesExpiry = true }
         if job.hasTooManyConflicts {

@@ -71,7 +71,7 @@ final class ScriptRound {
         defer { runner.closeSnapshot() }
         if try !runner.isExecuted(job), case let run = try runner.run(job), run.effects.writtenKeys.isEmpty {
             guard !job.isReadOnly, job.request.session != nil else {
-                pipeline.reply(to: job.request, executed: run.outcome)
+                pipeline.finishRead(job, run.outcome, in: group)
                 return nil
             }
             // The session must record the reply, because a delayed duplicate of the request could write.
