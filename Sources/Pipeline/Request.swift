@@ -50,6 +50,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var kind: OpenWork.Kind = .request
     /// Its share of the `SpaceLedger`, until its result.
     @exclusivity(unchecked) var reservedBytes: Int = 0
+    /// It may wait for the next disk measurement, because no later write of its client can overtake it.
+    @exclusivity(unchecked) var waitsForSpace: Bool = false
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 

@@ -55,6 +55,24 @@ import Testing
         #expect(try client.run("LPOP {a}l|DEL {a}l|UNLINK {a}e|STRLEN {a}s") == ["noSpace", "1", "1", "20000"])
     }
 
+    @Test(arguments: ["WATCH a|MULTI|GET a|EXEC", "EVAL GET,a 1 a", "EVAL DEL,a 1 a", "GETDEL a"])
+    func loggedReadsAndDeletesWorkOnAFullDisk(commands: String) throws {
+        let (node, client) = try loaded()
+        try node.put("a", "1")
+        try node.reportSpace(.filledByOthers, budget: 5_000)
+        #expect(try client.run(commands).last == "1")
+    }
+
+    @Test func aPipelineWaitsForTheNextMeasurement() throws {
+        let (node, client) = try loaded()
+        try node.reportSpace(budget: 50_000)
+        client.send("APPEND {a}s x|APPEND {a}s x|APPEND {a}s x")
+        for _ in 0..<8 { try node.step() }
+        #expect(client.replies.count == 2)
+        try node.reportSpace(budget: 50_000)
+        #expect(try client.run() == ["20001", "20002", "20003"])
+    }
+
     @Test func scatteredSpaceTakesOnlySmallRows() throws {
         let (node, client) = try loaded()
         try node.reportSpace(rowBytesMax: 4_096)

@@ -47,6 +47,16 @@ import Testing
         #expect(verdict(1) == .admitted)
     }
 
+    @Test mutating func anUnreachableFollowerStopsCountingUntilItsNextReport() {
+        let small = SpaceReport(.normal, budgetBytes: 100, applied: 1)
+        measure([small])
+        ledger.noteUnreachable(ids[1])
+        measure([nil])
+        #expect(verdict(101) == .admitted)
+        measure([small])
+        #expect(verdict(101) == .refused)
+    }
+
     @Test mutating func replicasOnOneFileSystemShareTheBudget() {
         var report = SpaceReport(.normal, budgetBytes: 100, applied: 1)
         report.fileSystem = "one"
@@ -91,6 +101,15 @@ import Testing
             _ = report(free: free, files: 1_000, reusable: reusable)
             #expect(gauge.wantsRewrite == rewrites)
         }
+    }
+
+    @Test func aCompactionThatFreedNothingDelaysTheNext() {
+        var backoff = CompactionBackoff()
+        backoff.record(freedBytes: 1_000, start: 0, end: 1_000)
+        #expect([5_000, 6_000].map { backoff.allows(at: $0, isUrgent: true) } == [false, true])
+        #expect([200_000, 201_000].map { backoff.allows(at: $0, isUrgent: false) } == [false, true])
+        backoff.record(freedBytes: 10 << 20, start: 6_000, end: 7_000)
+        #expect(backoff.allows(at: 7_000, isUrgent: false))
     }
 
     @Test mutating func reusablePagesNeedSpaceForTheWAL() {

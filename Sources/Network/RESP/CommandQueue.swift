@@ -24,6 +24,8 @@ package struct CommandQueue: Sendable {
         package let batch: CommandBatch
         package let session: SessionStamp?
         package let forwards: Bool
+        /// No later command of the connection starts before its result.
+        package let isAlone: Bool
     }
 
     package enum Completion: Sendable {
@@ -95,7 +97,7 @@ package struct CommandQueue: Sendable {
             for entry in entries[..<concurrent] {
                 results.append(nil)
                 let request: Request = Request(
-                    batch: CommandBatch(entry.transaction), session: entry.session, forwards: false)
+                    batch: CommandBatch(entry.transaction), session: entry.session, forwards: false, isAlone: false)
                 guard submit(results.count - 1, request) else { break }
             }
         } else {
@@ -103,7 +105,7 @@ package struct CommandQueue: Sendable {
             results.append(nil)
             let batch: CommandBatch = CommandBatch(
                 head.transaction, rest: entries[1..<batchCount].map { $0.transaction })
-            _ = submit(0, Request(batch: batch, session: head.session, forwards: isProxy))
+            _ = submit(0, Request(batch: batch, session: head.session, forwards: isProxy, isAlone: true))
         }
         pendingResults = results.count
     }

@@ -5,6 +5,9 @@ internal import Keyspace
 
 /// Reserves disk space for a write, from its proposal until its result.
 extension RequestPipeline {
+    /// The first pause and the longest wait for a disk measurement, in milliseconds.
+    private static let spaceWait: (pause: UInt64, total: UInt64) = (20, 3_000)
+
     /// Returns the log entry for as much of the request's batch as fits.
     ///
     /// - Parameter expansions: the result of a dry run, if there was one.
@@ -48,6 +51,19 @@ extension RequestPipeline {
     func releaseSpace(of request: Request) {
         guard request.reservedBytes > 0 else { return }
         group?.space.withLedger { $0.release(exchange(&request.reservedBytes, with: 0)) }
+    }
+
+    /// Redis clients do not retry, and in cluster mode no forwarder does it for them. Returns false if it cannot wait.
+    func retriesAfterMeasurement(_ request: Request) -> Bool {
+        let waited = (host.nanoseconds - request.start) / 1_000_000
+        guard request.waitsForSpace, request.routing == .direct, waited < Self.spaceWait.total, !request.caller.isGone
+        else { return false }
+        host.after(milliseconds: Self.spaceWait.pause + waited / 2) { [self] in
+            var submission = newSubmission()
+            _ = route(request, in: &submission)
+            submit(&submission)
+        }
+        return true
     }
 
     /// The error for a write that exceeded its allowance.

@@ -3,6 +3,7 @@ internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import RaftHost
 internal import RaftLog
+internal import Synchronization
 
 /// Keeps the `SpaceLedger` supplied with the reports of this replica and its peers.
 extension Node {
@@ -15,11 +16,19 @@ extension Node {
             tasks.addTask {
                 await self.repeatWhileWriting(host) { _ = try? await offload { self.measureSpace(host) } }
             }
+            let probed = Mutex<Set<ReplicaID>>([])
             // The peer probe renews all reports, but only every few seconds.
             await repeatWhileWriting(host) {
                 guard host.status.role == .leader else { return }
                 let limited = space.account.withLedger { $0.limitedPeers }
-                _ = await fellows.filter { limited.contains($0.id) }.concurrentMap { await self.probe($0) }
+                // An unreachable peer must not delay the reports of the others.
+                for member in fellows where limited.contains(member.id) {
+                    guard probed.withLock({ $0.insert(member.id).inserted }) else { continue }
+                    tasks.addTask { @Sendable in
+                        _ = await self.probe(member)
+                        probed.withLock { _ = $0.remove(member.id) }
+                    }
+                }
             }
         }
     }
@@ -29,6 +38,8 @@ extension Node {
         let found = await identify(address(of: member))
         if let report = found?.space, found?.id == member.id {
             space.account.withLedger { $0.record(report, of: member.id, now: HostClock.monotonic()) }
+        } else if found == nil {
+            space.account.withLedger { $0.noteUnreachable(member.id) }
         }
         return found
     }

@@ -118,6 +118,7 @@ package final class SpaceGuard: Sendable {
     /// - Parameter removeSpareFiles: removes cached exports and leftovers.
     func reclaim(removeSpareFiles: @Sendable () -> Void) async {
         var (compactedAt, idleRounds): (LogIndex?, Int) = (nil, 0)
+        var backoff = CompactionBackoff()
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             let rewrites = gauge.wantsRewrite
             let needsReserve = state.withLock { exchange(&$0.hasFailedWrite, with: false) } || isShort || rewrites
@@ -127,7 +128,8 @@ package final class SpaceGuard: Sendable {
             }
             removeSpareFiles()
             idleRounds += 1
-            guard
+            let (start, freeBefore) = (HostClock.monotonic(), freeBytes)
+            guard backoff.allows(at: start, isUrgent: needsReserve || gauge.reliesOnFreePages),
                 report?.applied != compactedAt
                     || needsReserve && idleRounds >= (rewrites ? 1 : Self.idleCompactionRounds)
             else {
@@ -139,6 +141,7 @@ package final class SpaceGuard: Sendable {
             do { try await offloadLong { try self.compact(rewriting: rewrites) } } catch {
                 log.warning("compacting: \(error)")
             }
+            backoff.record(freedBytes: freeBytes - freeBefore, start: start, end: HostClock.monotonic())
         }
     }
 

@@ -47,7 +47,7 @@ package struct SpaceGauge: Sendable {
     /// The size of the engine's files before the current shortage.
     private var normalStorageBytes: Int?
     /// Large writes depend on free pages in the engine's files, which cannot always take them.
-    private var reliesOnFreePages: Bool = false
+    package private(set) var reliesOnFreePages: Bool = false
     /// The files are nearly empty, so a short rewrite would return their free pages to the file system.
     package private(set) var wantsRewrite: Bool = false
 

@@ -36,6 +36,7 @@ package struct SpaceLedger: Sendable {
     private let id: ReplicaID
     private var voters: [ReplicaID] = []
     private var replicas: [ReplicaID: Replica] = [:]
+    private var unreachable: Set<ReplicaID> = []
     private var marks: [Mark] = []
     private var reserved: Int = 0
     private var reservedMax: Int = .max
@@ -66,6 +67,7 @@ package struct SpaceLedger: Sendable {
 
     package mutating func record(_ report: SpaceReport, of replica: ReplicaID, now: Milliseconds) {
         guard let mark = marks.last(where: { $0.index <= report.applied }) ?? marks.first else { return }
+        unreachable.remove(replica)
         var progressedAt = now
         if let last = replicas[replica], last.report.applied == report.applied, report.applied < marks.last?.index ?? 0
         {
@@ -77,10 +79,15 @@ package struct SpaceLedger: Sendable {
         }
         // Refusing writes does not help a follower that applies no deletes, or whose disk holds other files.
         let healthy = replicas.filter {
-            $0.key == id || $0.value.report.level != .filledByOthers && now < $0.value.progressedAt + Self.stallTime
+            $0.key == id
+                || !unreachable.contains($0.key) && $0.value.report.level != .filledByOthers
+                    && now < $0.value.progressedAt + Self.stallTime
         }
         limit(by: Array((healthy.count > voters.count / 2 ? healthy : replicas).values))
     }
+
+    /// The replica is unreachable, so its budget would never be renewed. It takes effect with the next report.
+    package mutating func noteUnreachable(_ replica: ReplicaID) { unreachable.insert(replica) }
 
     private mutating func limit(by replicas: [Replica]) {
         // Replicas on one file system have measured the same space.
@@ -101,7 +108,9 @@ package struct SpaceLedger: Sendable {
     package func verdict(on size: WriteSize, _ kind: WriteKind) -> Verdict {
         let isCovered = reserved + size.bytes <= reservedMax
         if kind == .delete { return isCovered || bytesInFlight < Self.deleteBytesMax ? .admitted : .retry }
-        guard level <= (kind == .removal ? .removalsOnly : .normal), fitsAlone(size) else { return .refused }
+        guard kind == .readAndDelete || level <= (kind == .removal ? .removalsOnly : .normal), fitsAlone(size) else {
+            return .refused
+        }
         return isCovered ? .admitted : .retry
     }
 

@@ -5,23 +5,33 @@ internal import Keyspace
 package enum WriteKind: Sendable, Comparable {
     /// It only deletes whole keys, and is never refused for lack of space.
     case delete
+    /// A small transaction or script that only reads and deletes whole keys. It needs space for its entry and its result.
+    case readAndDelete
     /// It adds no data, but may rewrite rows, as `LREM`, `RENAME` and `EXPIRE` do.
     case removal
     case addition
 
     package init(_ transaction: Transaction) {
-        self = transaction.traits.contains(.addsData) ? .addition : transaction.onlyDeletes ? .delete : .removal
+        self =
+            transaction.traits.contains(.addsData)
+            ? .addition : transaction.onlyDeletes ? .delete : transaction.readsAndDeletes ? .readAndDelete : .removal
     }
 }
 
 extension Transaction {
-    fileprivate var onlyDeletes: Bool {
-        guard form == .transaction else { return true }
-        return commands.allSatisfy {
-            switch ($0 as? KeyStep)?.action {
-            case .delete?, .deleteAll?, .deleteRange?: true
-            default: false
-            }
+    private static let smallBytesMax: Int = 64 << 10
+
+    fileprivate var onlyDeletes: Bool { form != .transaction || commands.allSatisfy(Self.deletesKeys) }
+
+    fileprivate var readsAndDeletes: Bool {
+        payloadBytes <= Self.smallBytesMax
+            && flattenedCommands.allSatisfy { !$0.traits.contains(.writes) || Self.deletesKeys($0) }
+    }
+
+    private static func deletesKeys(_ command: any KeyCommand) -> Bool {
+        switch (command as? KeyStep)?.action {
+        case .delete?, .deleteAll?, .deleteRange?: true
+        default: false
         }
     }
 
