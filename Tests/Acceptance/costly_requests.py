@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -130,6 +131,13 @@ def large_write(leader, _):
         equal(line.ask("ZUNIONSTORE", "copy", 2, "z", "z"), b":%d" % MEMBERS)
 
 
+def large_copy(leader, _):
+    with connect(leader) as line:
+        for _ in range(420):
+            line.ask("RPUSH", "large", *(os.urandom(1_000) for _ in range(100)))
+        equal([line.ask("COPY", "large", "second"), line.ask("LLEN", "second")], [b":1", b":42000"])
+
+
 def large_transaction(_, follower):
     equal(transaction(follower, [("SREM", "absent", *["m"] * 60_000)] * 30), ("*", *[b":0"] * 30))
 
@@ -142,6 +150,7 @@ def long_script(leader, _):
 CASES = [
     multi_of_large_scripts, script_on_expiring_keys, read_only_scripts_on_a_busy_key, abandoned_reads,
     reads_through_a_follower, script_on_similar_strings, large_replies, large_write, large_transaction, long_script,
+    large_copy,
 ]
 
 
