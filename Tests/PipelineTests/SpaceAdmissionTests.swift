@@ -65,12 +65,13 @@ import Testing
 
     @Test func aPipelineWaitsForTheNextMeasurement() throws {
         let (node, client) = try loaded()
-        try node.reportSpace(budget: 50_000)
+        try client.run("SETRANGE {a}s 199999 x")
+        try node.reportSpace(budget: 500_000)
         client.send("APPEND {a}s x|APPEND {a}s x|APPEND {a}s x")
         for _ in 0..<8 { try node.step() }
         #expect(client.replies.count == 2)
-        try node.reportSpace(budget: 50_000)
-        #expect(try client.run() == ["20001", "20002", "20003"])
+        try node.reportSpace(budget: 500_000)
+        #expect(try client.run() == ["200001", "200002", "200003"])
     }
 
     @Test func scatteredSpaceTakesOnlySmallRows() throws {

@@ -66,7 +66,7 @@ extension RequestPipeline {
     /// Handles a local failure. Forwarding waits out elections, migrations and overload.
     package func reroute(_ request: Request, after error: KvError) {
         releaseSpace(of: request)
-        if error == .diskBusy, retriesAfterMeasurement(request) { return }
+        if retriesAfterMeasurement(request, error) { return }
         guard request.routing == .localFirst, error.code.isTransient else { return reply(to: request, .failed(error)) }
         forward(request)
     }

@@ -5,8 +5,8 @@ internal import Keyspace
 
 /// Reserves disk space for a write, from its proposal until its result.
 extension RequestPipeline {
-    /// The first pause and the longest wait for a disk measurement, in milliseconds.
-    private static let spaceWait: (pause: UInt64, total: UInt64) = (20, 3_000)
+    /// The longest wait for a disk measurement, in milliseconds.
+    private static let spaceWaitMax: UInt64 = 3_000
 
     /// Returns the log entry for as much of the request's batch as fits.
     ///
@@ -54,11 +54,12 @@ extension RequestPipeline {
     }
 
     /// Redis clients do not retry, and in cluster mode no forwarder does it for them. Returns false if it cannot wait.
-    func retriesAfterMeasurement(_ request: Request) -> Bool {
+    func retriesAfterMeasurement(_ request: Request, _ error: KvError) -> Bool {
+        guard error.message == KvError.diskBusy.message else { return false }
         let waited = (host.nanoseconds - request.start) / 1_000_000
-        guard request.waitsForSpace, request.routing == .direct, waited < Self.spaceWait.total, !request.caller.isGone
+        guard request.waitsForSpace, request.routing == .direct, waited < Self.spaceWaitMax, !request.caller.isGone
         else { return false }
-        host.after(milliseconds: Self.spaceWait.pause + waited / 2) { [self] in
+        host.after(milliseconds: UInt64(error.retryAfterMilliseconds) + waited / 2) { [self] in
             var submission = newSubmission()
             _ = route(request, in: &submission)
             submit(&submission)
