@@ -138,6 +138,9 @@ public struct ApplyContext {
     /// Shows the value that was put last, where it lies.
     package func withLastValue(_ body: (UnsafeRawBufferPointer) -> Bool) -> Bool { storage.batch.withLastValue(body) }
 
+    /// Allocates memory for so many further writes at once.
+    package mutating func reserve(rows: Int, bytes: Int) { storage.reserve(rows: rows, bytes: bytes) }
+
     public mutating func delete(_ family: FamilyID, _ key: [UInt8]) { storage.delete(family, key) }
 
     /// - Parameter contents: with `.keys` there are no values.

@@ -63,6 +63,10 @@ public struct StorageBatch {
             operations: requests.reduce(rows) { $0 + $1.entries.count }, bytes: requests.reduce(64) { $0 + $1.bytes })
     }
 
+    mutating func reserve(rows: Int, bytes: Int) {
+        batch.reserve(operations: batch.count + rows, bytes: batch.byteCount + bytes)
+    }
+
     /// Makes it as new, over the same view, with the room that it has.
     public mutating func recycle() {
         batch.recycle()

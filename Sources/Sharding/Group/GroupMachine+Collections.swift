@@ -20,6 +20,9 @@ extension GroupMachine {
     mutating func storeElements(
         _ rows: [(key: [UInt8], value: [UInt8]?)], at place: Place, _ context: inout ApplyContext
     ) throws(EngineError) {
+        // Growing the write batch in steps would copy it repeatedly. The extra eighth is for the entry's other rows.
+        let bytes = rows.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
+        if bytes > RequestBudget.batchCostMax { context.reserve(rows: rows.count * 9 / 8, bytes: bytes * 9 / 8) }
         for row in rows {
             if row.key.first == KeyRows.lastCollection { hasCollections[place.shard] = true }
             try setRow(place.shard, place.family, row.key, row.value, at: place.index, in: &context)
