@@ -6,6 +6,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from checks import check
 from harness import require, wait_for
@@ -90,8 +91,14 @@ def read_only_scripts_on_a_busy_key(leader, _):
 
 def abandoned_reads(leader, _):
     def ticks():
-        with open(f"/proc/{leader.process.pid}/stat") as stat:
-            return sum(map(int, stat.read().split()[13:15]))
+        """Of the reader threads alone, because other clients may keep the node busy."""
+        threads = []
+        for path in Path(f"/proc/{leader.process.pid}/task").iterdir():
+            with contextlib.suppress(OSError):
+                threads.append((path / "stat").read_text().split())
+        readers = [fields for fields in threads if fields[1] == "(read-pool)"]
+        require(readers, "the node has no reader threads")
+        return sum(int(fields[13]) + int(fields[14]) for fields in readers)
 
     def is_idle():
         before = ticks()
