@@ -30,6 +30,10 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case scriptTimes
     /// An entry states how many bytes it may write, and apply refuses it beyond that.
     case writeAllowances
+    /// Large sorted sets have rank counts, and small collections leave their deleted rows behind.
+    case collectionMaintenance
+    /// Several scripts in one log entry or forwarded request.
+    case scriptBatches
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -38,6 +42,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
+        case .collectionMaintenance, .scriptBatches: .v4
         }
     }
 
@@ -61,6 +66,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .requestBudgets: "a request budget"
         case .scriptTimes: "a script's own time"
         case .writeAllowances: "a write allowance"
+        case .collectionMaintenance: "counting ranks"
+        case .scriptBatches: "a script batch"
         }
     }
 }
