@@ -59,6 +59,7 @@ def moving_every_shard_there_and_back_loses_nothing(engine):
 @check(["mixed"])
 def nodes_with_several_event_loops_lose_nothing(engine):
     with Cluster(engine, shards=4).up({"NIO_SINGLETON_GROUP_LOOP_COUNT": "3"}) as cluster:
+        require(all("event loops: 4" in node.log_text() for node in cluster.nodes), "--event-loops has no effect")
         with Writers(cluster, count=6) as writers:
             wait_for("appends", lambda: writers.total() > 100)
             cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)

@@ -25,6 +25,8 @@ BUILD_ENVIRONMENT = dict(os.environ)
 
 # A directory that all checks of a run have together; the runner makes it.
 shared = None
+# Flags for every node of the current build; the runner sets them for each check.
+node_flags = []
 
 
 class Failure(Exception):
@@ -211,7 +213,7 @@ class Node:
             arguments += ["--controllers", self.cluster.endpoints, *self.cluster.group_options]
             if self.cluster.resp_ports:
                 arguments += ["--resp-port", str(self.resp_port), *self.cluster.resp_options]
-        return arguments + self.cluster.node_options
+        return arguments + self.cluster.node_options + ([] if self.cluster.server else node_flags)
 
     @property
     def resp_port(self):

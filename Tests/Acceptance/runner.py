@@ -18,6 +18,7 @@ import traceback
 from collections import namedtuple
 
 import harness
+import selection
 from harness import Failure
 
 LIMIT = 900.0    # of one check, in seconds: far above the longest
@@ -169,6 +170,7 @@ class Worker:
         os.mkdir(place)
         os.environ["TMPDIR"] = tempfile.tempdir = place
         harness.shared = shared
+        harness.node_flags = selection.node_flags(self.check)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, both)
         outcome, sentence = judge(self.check)
         for number in both:

@@ -41,6 +41,26 @@ EVERY_ENGINE = {
     "one_survivor_goes_on_for_a_group_that_lost_its_quorum",
     "status_counts_keys_and_marks_estimates",
 }
+# These modules and checks have concurrent clients. Their nodes run four event loops, whatever the machine.
+FOUR_LOOPS = {
+    "forwarding_checks",
+    "overload_checks",
+    "redis_blocking_checks",
+    "redis_delivery_checks",
+    "redis_failover_checks",
+    "redis_mode_checks",
+    "redis_pipeline_checks",
+    "redis_pubsub_checks",
+    "redis_script_checks",
+    "scan_checks",
+    "a_node_stops_cleanly_under_load",
+    "nodes_with_several_event_loops_lose_nothing",
+    "tls_rotation_migration_and_leader_kill_lose_nothing",
+}
+
+
+def node_flags(check):
+    return ["--event-loops=4"] if FOUR_LOOPS & {check.function.__module__, check.function.__name__} else []
 
 
 def quick(checks):

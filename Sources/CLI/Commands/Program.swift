@@ -55,7 +55,10 @@ package enum Program {
             config = try ServerConfig(arguments, environment: ProcessInfo.processInfo.environment)
             var command = try await Flotilla.asyncParseAsRoot(config?.arguments ?? arguments)
             if let config, arguments.contains("--check-config") { try StandardOutput.write(config.summary) }
-            FlotillaClient.prepareProcess(forNode: command is GroupVerb.Serve || command is ControllerVerb.Serve)
+            let node = (command as? GroupVerb.Serve)?.serve ?? (command as? ControllerVerb.Serve)?.serve
+            let cores = node.map { ServeOptions.cores(nodesPerHost: $0.nodesPerHost) }
+            FlotillaClient.prepareProcess(
+                eventLoops: node?.sizing.eventLoops, default: cores.map(ServeOptions.defaultEventLoops))
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

@@ -5,13 +5,13 @@ internal import Synchronization
 
 /// The event loops that all connections of a process share.
 package enum EventLoops {
-    /// For a program, before its first connection. NIO_SINGLETON_GROUP_LOOP_COUNT says how many there are; otherwise a node has one, which
-    /// takes a request from its socket to the driver and its answer back without waking another thread (decision 0058), and a client one
-    /// for every other processor.
-    package static func prepare(forNode: Bool) {
-        guard getenv("NIO_SINGLETON_GROUP_LOOP_COUNT") == nil else { return }
-        NIOSingletons.groupLoopCountSuggestion = forNode ? 1 : max(1, System.coreCount / 2)
+    /// Call it before the first connection. `count` overrides NIO's own variable, which overrides `defaultCount`.
+    package static func prepare(count: Int?, defaultCount: Int?) {
+        guard count != nil || getenv("NIO_SINGLETON_GROUP_LOOP_COUNT") == nil else { return }
+        NIOSingletons.groupLoopCountSuggestion = count ?? defaultCount ?? max(1, System.coreCount / 2)
     }
+
+    package static var count: Int { executors.count }
 
     /// One after the other.
     package static func next() -> LoopExecutor { executors[turn.add(1, ordering: .relaxed).oldValue % executors.count] }

@@ -8,12 +8,20 @@ extension ServeOptions {
     /// A node's share of the memory of the machine or container.
     package static func memoryBytes(nodesPerHost: Int) -> Int { MemoryBudget.machineBytes / nodesPerHost }
 
+    /// A node's share of the cores of the machine or container.
+    package static func cores(nodesPerHost: Int) -> Int {
+        max(1, min(ProcessInfo.processInfo.activeProcessorCount, CgroupLimits().cores ?? .max) / nodesPerHost)
+    }
+
+    /// The other cores are for the writer, the readers and compaction.
+    package static func defaultEventLoops(cores: Int) -> Int { min(max(1, cores / 2), 8) }
+
     /// Sizes the node for an equal share of the machine or container. A controller stores little and takes less.
     package mutating func size(nodesPerHost: Int, cacheMebibytes: Int?, engineOptions: [String]) throws(EngineOption
         .Invalid)
     {
         let memory = Self.memoryBytes(nodesPerHost: nodesPerHost)
-        cores = max(1, min(ProcessInfo.processInfo.activeProcessorCount, CgroupLimits().cores ?? .max) / nodesPerHost)
+        cores = Self.cores(nodesPerHost: nodesPerHost)
         memoryBudgetMebibytes = memoryBudgetMebibytes ?? MemoryBudget.defaultBytes(ofMachine: memory) >> 20
         let share: Int = min(
             EngineTuning.defaultCacheBytes(memoryBytes: memory), isController ? Self.controllerCacheBytesMax : .max)
