@@ -13,7 +13,7 @@ package struct RowCache: Sendable {
     /// What two arrays take beside their bytes.
     private static let rowOverhead = 80
 
-    private struct Row: Sendable {
+    fileprivate struct Row: Sendable {
         var family: FamilyID
         var key: [UInt8]
         var value: [UInt8]?
@@ -21,20 +21,35 @@ package struct RowCache: Sendable {
         var bytes: Int { key.count + (value?.count ?? 0) + RowCache.rowOverhead }
     }
 
-    private struct RowSet: Sendable {
-        var changedBy: UInt64
+    fileprivate struct RowSet: Sendable {
+        var changedBy: UInt64 = 0
         /// Part of each row's hash, so that other rows needn't be looked at; 0: there is none.
         var tags = SIMD16<UInt16>.zero
     }
 
+    /// The cache's memory. Building or freeing it takes milliseconds, so its owner does both without holding a lock.
+    package struct Table: Sendable {
+        fileprivate var sets: [RowSet] = []
+        fileprivate var rows: [Row?] = []
+
+        fileprivate init() {}
+
+        package init(bytesMax: Int) {
+            sets = Array(repeating: RowSet(), count: max(1, bytesMax / 200 / RowCache.ways))
+            rows = Array(repeating: nil, count: sets.count * RowCache.ways)
+        }
+    }
+
     private let bytesMax: Int
     private let seed: UInt64
-    /// Empty until something is kept: where nobody reads, writes cost nothing.
+    /// Empty until a reader installs a table, so that writes cost nothing on a replica without reads.
     private var sets: [RowSet] = []
     private var rows: [Row?] = []
     /// Goes round, and takes rows out where room is needed.
     private var hand = 0
     private var begun: UInt64 = 0
+    /// The table has not seen the writes up to this one, so it counts as having changed every set.
+    private var installedAt: UInt64 = 0
     /// The last write that has ended: what a reader brings. It asks before it takes its snapshot.
     package private(set) var written: UInt64 = 0
     package private(set) var bytes = 0
@@ -62,7 +77,7 @@ package struct RowCache: Sendable {
 
     /// `nil`: it isn't known. `.some(nil)`: the key is absent.
     package func find(_ family: FamilyID, _ key: [UInt8], asOf write: UInt64) -> [UInt8]?? {
-        guard !sets.isEmpty else { return nil }
+        guard !sets.isEmpty, installedAt <= write else { return nil }
         let (set, tag) = key.withUnsafeBytes { place(family, $0) }
         guard sets[set].changedBy <= write, let slot = slot(set, tag), let row = rows[slot], row.family == family,
             row.key == key
@@ -74,10 +89,7 @@ package struct RowCache: Sendable {
     package mutating func keep(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, asOf write: UInt64) {
         let row = Row(family: family, key: key, value: value)
         guard row.bytes <= min(bytesMax, Self.rowBytesMax + Self.rowOverhead) else { return }
-        if sets.isEmpty {
-            sets = Array(repeating: RowSet(changedBy: begun), count: max(1, bytesMax / 200 / Self.ways))
-            rows = Array(repeating: nil, count: sets.count * Self.ways)
-        }
+        guard !sets.isEmpty, installedAt <= write else { return }
         let (set, tag) = key.withUnsafeBytes { place(family, $0) }
         guard sets[set].changedBy <= write else { return }
         while bytes + row.bytes > bytesMax { remove(advanceHand()) }
@@ -99,24 +111,42 @@ package struct RowCache: Sendable {
         sets[slot / Self.ways].tags[slot % Self.ways] = 0
     }
 
-    /// Gives its memory back.
-    package mutating func removeAll() { (sets, rows, bytes) = ([], [], 0) }
+    package var hasTable: Bool { !sets.isEmpty }
+
+    /// Exchanges the cache's table with a new one. The cache keeps no rows without a table.
+    package mutating func install(_ table: inout Table) {
+        swap(&sets, &table.sets)
+        swap(&rows, &table.rows)
+        (installedAt, bytes) = (begun, 0)
+    }
+
+    package mutating func removeTable() -> Table {
+        var table = Table()
+        install(&table)
+        return table
+    }
 
     // MARK: - The writer
 
     /// Before the engine is given the batch.
     ///
     /// - Parameter unread: a family of which nothing is ever kept.
-    package mutating func beginWrite(_ batch: WriteBatch, but unread: FamilyID) {
+    /// - Returns: the table, if the batch invalidates all of it.
+    package mutating func beginWrite(_ batch: WriteBatch, but unread: FamilyID) -> Table? {
         begun += 1
-        guard !sets.isEmpty else { return }
+        guard !sets.isEmpty else { return nil }
+        var removed: Table?
         batch.forEachOperation { (operation, key, _) throws(Never) in
             guard operation.family != unread, !sets.isEmpty else { return }
-            guard operation.kind == .put || operation.kind == .delete else { return removeAll() }
+            guard operation.kind == .put || operation.kind == .delete else {
+                removed = removeTable()
+                return
+            }
             let (set, tag) = place(operation.family, key)
             sets[set].changedBy = begun
             if let slot = slot(set, tag) { remove(slot) }
         }
+        return removed
     }
 
     /// The engine has returned, with or without an error.

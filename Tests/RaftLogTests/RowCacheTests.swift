@@ -32,11 +32,14 @@ import Testing
                     } else {
                         batch.delete(family, key: key)
                     }
-                    cache.beginWrite(batch, but: FamilyID(9))
+                    _ = cache.beginWrite(batch, but: FamilyID(9))
                 }
                 if phase == 1 { engine = next }
                 if phase == 2 || plant == .endsBeforeWriting { cache.endWrite() }
                 phase = (phase + 1) % 3
+            case 2 where !cache.hasTable:
+                var table = RowCache.Table(bytesMax: bytesMax)
+                cache.install(&table)
             case 1: readers[reader] = (cache.written, nil)
             default:
                 let snapshot = readers[reader].snapshot ?? engine
@@ -56,6 +59,19 @@ import Testing
     @Test(arguments: UInt64(1)...12) func aReaderFindsWhatItsSnapshotShowsOrNothing(seed: UInt64) {
         let found = run(seed)
         #expect(found.wrong == 0 && found.right > 0)
+    }
+
+    @Test func aNewTableRefusesReadersFromBeforeAWriteThatItMissed() {
+        var (cache, table) = (RowCache(bytesMax: 4_000, seed: 1), RowCache.Table(bytesMax: 4_000))
+        var batch = WriteBatch()
+        batch.put(FamilyID(1), key: [1], value: [2])
+        _ = cache.beginWrite(batch, but: FamilyID(9))
+        cache.install(&table)
+        cache.keep(FamilyID(1), [1], [1], asOf: 0)
+        cache.endWrite()
+        #expect(cache.find(FamilyID(1), [1], asOf: 1) == nil)
+        cache.keep(FamilyID(1), [1], [2], asOf: 1)
+        #expect(cache.find(FamilyID(1), [1], asOf: 0) == nil && cache.find(FamilyID(1), [1], asOf: 1) == [2])
     }
 
     @Test(arguments: Plant.allCases) func aStaleRowIsFound(plant: Plant) { #expect(run(2, plant).wrong > 0) }

@@ -57,9 +57,12 @@ public final class NodeLoop: Sendable {
     /// With `readThreads`, client reads run on a pool of up to `max` threads and complete in any order. It uses `busy`
     /// threads while no read blocks.
     package init(
-        engine: any StorageEngine, families: FamilyTable, spareFamilies: Int, readThreads: (max: Int, busy: Int)?
+        engine: any StorageEngine, families: FamilyTable, spareFamilies: Int, readThreads: (max: Int, busy: Int)?,
+        replyLoop: @escaping @Sendable (@escaping ReplyBatch.Job) -> Void = { $0() }
     ) throws(EngineError) {
-        readerPool = readThreads.map { ReaderPool(threadsMax: $0.max, busyThreads: $0.busy) }
+        readerPool = readThreads.map {
+            ReaderPool(threadsMax: $0.max, busyThreads: $0.busy, replies: ReplyBatch(loop: replyLoop))
+        }
         self.engine = engine
         self.families = families
         chores = Chores(engine, families, spareFamilies: spareFamilies)

@@ -8,17 +8,22 @@ public struct ClientRead: Sendable {
     public static let notInMemory = EngineError.busy("not in memory")
 
     private let place: Int
-    private let answerAt: @Sendable (_ place: Int, ReadResult) -> Bool
+    private let answerAt: @Sendable (_ place: Int, ReadResult, ReplyBatch?) -> Bool
 
     /// One of any number that share a closure, which is told whose turn it is.
     ///
     /// - Parameter answer: returns false, and has answered nothing, if its view has thrown `notInMemory`. Then, and only then, it is
     ///   called once more.
     public init(at place: Int, _ answer: @escaping @Sendable (_ place: Int, ReadResult) -> Bool) {
+        self.init(at: place, batching: { place, result, _ in answer(place, result) })
+    }
+
+    /// On a thread of the reader pool, `answer` may leave its reply in the batch.
+    package init(at place: Int, batching answer: @escaping @Sendable (_ place: Int, ReadResult, ReplyBatch?) -> Bool) {
         (self.place, answerAt) = (place, answer)
     }
 
-    func answer(_ result: ReadResult) -> Bool { answerAt(place, result) }
+    func answer(_ result: ReadResult, _ replies: ReplyBatch? = nil) -> Bool { answerAt(place, result, replies) }
 
     /// It won't be read.
     func refuse() { _ = answer(.busy) }
@@ -29,14 +34,12 @@ public struct ClientRead: Sendable {
 final class ReadDesk: Sendable {
     /// Rows that are read from memory in one go: others wait for that thread.
     private static let quickRowsMax = 8_192
-    /// Readers wait while the cache goes through a batch. For a longer one it is emptied instead.
-    private static let operationsMax = 32_768
 
     private typealias Reads = (reads: ArraySlice<ClientRead>, isOfClients: Bool)
 
     private let engine: any StorageEngine
     private let log: FamilyID
-    private let cache: Mutex<RowCache>
+    private let cache: SharedRowCache
     private let waiting: Backlog<Reads>
     /// Batches of clients that the thread has yet to answer. Who overtook them might show an older value behind a newer one.
     private let unanswered = Atomic<Int>(0)
@@ -51,33 +54,25 @@ final class ReadDesk: Sendable {
         pool = loop.readerPool
         waiting = Backlog(on: loop.reader)
         log = layout.log
-        cache = Mutex(RowCache(bytesMax: cacheBytes, seed: seed))
+        cache = SharedRowCache(bytesMax: cacheBytes, seed: seed)
     }
 
     /// Whatever changes rows that clients read goes through here, one write at a time.
     func write(_ batch: WriteBatch, durability: Durability) throws(EngineError) {
-        if batch.count > Self.operationsMax { forget() }
-        cache.withLock { $0.beginWrite(batch, but: log) }
-        defer { cache.withLock { $0.endWrite() } }
+        cache.beginWrite(batch, but: log)
+        defer { cache.endWrite() }
         try engine.write(batch, durability: durability)
     }
 
     /// Empties the cache.
-    func forget() {
-        let old = cache.withLock { cache in
-            defer { cache.removeAll() }
-            return cache
-        }
-        // Its rows are freed without the lock.
-        withExtendedLifetime(old) {}
-    }
+    func forget() { cache.removeAll() }
 
     /// Reads of clients; one call at a time. Never waits for the disk.
     func answer(_ reads: [ClientRead]) {
         if let pool { return answer(reads, missesIn: pool) }
         var rest = reads[...]
         if unanswered.load(ordering: .acquiring) == 0 {
-            let memory = ReadResult.ready(View(self, asOf: cache.withLock { $0.written }, over: nil))
+            let memory = ReadResult.ready(View(self, asOf: cache.written, over: nil))
             rest = reads.drop { $0.answer(memory) }
         }
         guard !rest.isEmpty else { return }
@@ -86,7 +81,7 @@ final class ReadDesk: Sendable {
     }
 
     private func answer(_ reads: [ClientRead], missesIn pool: ReaderPool) {
-        let memory: ReadResult = .ready(View(self, asOf: cache.withLock { $0.written }, over: nil))
+        let memory: ReadResult = .ready(View(self, asOf: cache.written, over: nil))
         let misses: [ClientRead] = reads.filter { !$0.answer(memory) }
         guard !misses.isEmpty else { return }
         let isOpen: Bool = monitor.withLock {
@@ -123,8 +118,8 @@ final class ReadDesk: Sendable {
 
         init(_ desk: ReadDesk) { (self.desk, views) = (desk, desk.takeSnapshot()) }
 
-        mutating func answer(_ read: ClientRead) {
-            _ = read.answer(views.cached)
+        mutating func answer(_ read: ClientRead, _ replies: ReplyBatch) {
+            _ = read.answer(views.cached, replies)
             count += 1
         }
 
@@ -138,7 +133,7 @@ final class ReadDesk: Sendable {
     }
 
     private func takeSnapshot() -> (plain: ReadResult, cached: ReadResult) {
-        let written: UInt64 = cache.withLock { $0.written }
+        let written: UInt64 = cache.written
         do throws(EngineError) {
             let snapshot: any ReadSnapshot = try engine.snapshot()
             return (.ready(snapshot), .ready(View(self, asOf: written, over: snapshot)))
@@ -173,10 +168,10 @@ final class ReadDesk: Sendable {
 
         func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
             rowsLeft -= 1
-            if rowsLeft >= 0, let known = desk.cache.withLock({ $0.find(family, key, asOf: written) }) { return known }
+            if rowsLeft >= 0, let known = desk.cache.find(family, key, asOf: written) { return known }
             guard let snapshot else { throw ClientRead.notInMemory }
             let value = try snapshot.get(family, key: key)
-            if family != desk.log { desk.cache.withLock { $0.keep(family, key, value, asOf: written) } }
+            if family != desk.log { desk.cache.keep(family, key, value, asOf: written) }
             return value
         }
 

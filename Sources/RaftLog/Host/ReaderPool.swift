@@ -15,7 +15,10 @@ final class ReaderPool: @unchecked Sendable {
     /// The reads of a stalled queue may be large. It adds a few threads at once, and then one per so many intervals.
     private static let (quickThreads, intervalsPerThread): (Int, Int) = (3, 100)
     private static let watchdogMicroseconds: UInt32 = 1_000
+    /// How long replies wait for the next queued reads. If one of those blocks, the watchdog sends them.
+    private static let replyDelayNanoseconds: UInt64 = 400_000
 
+    private let replies: ReplyBatch
     private let threadsMax: Int
     private let busyThreads: Int
     /// Also starts the threads.
@@ -43,7 +46,9 @@ final class ReaderPool: @unchecked Sendable {
     /// The caller runs `watchdog` and one `work` on threads of its own.
     ///
     /// - Parameter busyThreads: how many to use while no read blocks.
-    init(threadsMax: Int, busyThreads: Int) { (self.threadsMax, self.busyThreads) = (threadsMax, busyThreads) }
+    init(threadsMax: Int, busyThreads: Int, replies: ReplyBatch) {
+        (self.threadsMax, self.busyThreads, self.replies) = (threadsMax, busyThreads, replies)
+    }
 
     func post(_ reads: [ClientRead], of desk: ReadDesk) {
         let (wakeups, wasWatched): (Int, Bool) = monitor.withLock {
@@ -99,6 +104,7 @@ final class ReaderPool: @unchecked Sendable {
     private func watch() {
         let before: (taken: Int, posted: Int) = monitor.withLock { (taken, posted) }
         usleep(Self.watchdogMicroseconds)
+        if monitor.withLock({ taken == before.taken }) { replies.flush() }
         monitor.withLock {
             if taken == before.taken, taken < before.posted, waking == 0 {
                 (stalled, stalledAt) = (active, taken)
@@ -127,13 +133,14 @@ final class ReaderPool: @unchecked Sendable {
             }
             guard isOpen else { return }
             usage = Self.threadUsage()
+            var flushedAt = HostClock.nanoseconds()
             while let (job, number, posted) = next {
                 if batch?.desk !== job.desk || number > covered {
                     batch?.finish()
                     (batch, covered) = (ReadDesk.Batch(job.desk), posted)
                 }
                 let start: UInt64 = HostClock.nanoseconds()
-                batch?.answer(job.read)
+                batch?.answer(job.read, replies)
                 let (earlier, elapsed): (Usage, UInt64) = (usage, HostClock.nanoseconds() - start)
                 if elapsed >= Self.blockedNanosecondsMin { usage = Self.threadUsage() }
                 let isLarge: Bool =
@@ -149,6 +156,10 @@ final class ReaderPool: @unchecked Sendable {
                     }
                     defer { for _ in 0..<activateThreads() { monitor.wakeOne() } }
                     return take()
+                }
+                if next == nil || start + elapsed >= flushedAt + Self.replyDelayNanoseconds {
+                    replies.flush()
+                    flushedAt = start + elapsed
                 }
             }
             batch.take()?.finish()

@@ -8,6 +8,7 @@ internal import Logging
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
+internal import Wire
 
 /// What controller and group nodes have in common: a directory, an engine, one replica, and how it comes to
 /// take part. See `ARCHITECTURE.md`, "Node startup".
@@ -122,6 +123,7 @@ final class Node<Machine: StateMachine>: Sendable {
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
         log.info("\(tuning.summary(for: options.engine))")
+        log.info("event loops: \(EventLoops.count)")
         alarms = NodeAlarms(log: log)
         probe = PeerProbe(log: log)
         statusCalls = StatusCalls(security: options.outgoing)
@@ -313,7 +315,8 @@ final class Node<Machine: StateMachine>: Sendable {
         // A controller has no shards, each of which would want a family.
         let loop = try NodeLoop(
             engine: engine, families: families, spareFamilies: options.isController ? 2 : 4,
-            readThreads: options.isController ? nil : (options.tuning.readThreads, max(1, options.cores / 2)))
+            readThreads: options.isController ? nil : (options.tuning.readThreads, max(1, options.cores / 2)),
+            replyLoop: links.loop)
         var isRunning = false
         defer { if !isRunning { loop.stop() } }
         let host = try ReplicaHost(
