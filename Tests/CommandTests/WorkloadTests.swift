@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func keysSortByNumberAndABatchSharesASlot() {
-        let keys = (0..<1_100).map(Workload.key)
+        let keys = (0..<1_100).map { Workload.key($0) }
         #expect(zip(keys, keys.dropFirst()).allSatisfy { $0.lexicographicallyPrecedes($1) })
         #expect(Set(keys[300..<400].map { Slot.of($0) }).count == 1)
     }

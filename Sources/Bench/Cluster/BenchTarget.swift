@@ -8,7 +8,7 @@ package protocol BenchTarget: Sendable {
     func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws
     /// Reads keys and values in order. Returns whether there were any.
     func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool
-    /// Writes keys with one hash tag in one transaction.
+    /// Writes the keys in one transaction if the store can.
     func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws
 }
 
@@ -27,6 +27,11 @@ package struct FlotillaTarget: BenchTarget {
     }
 
     package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {
+        guard Slot.isFixed(byPrefix: pairs[0].key) else {
+            return try await withThrowingDiscardingTaskGroup { group in
+                for pair in pairs { group.addTask { try await client.put(pair.key, pair.value) } }
+            }
+        }
         _ = try await client.transact(KvTransaction(pairs.map { KeyStep($0.key, .set(value: $0.value)) }))
     }
 }

@@ -40,6 +40,8 @@ public struct ClusterBench: Sendable {
 
     /// Use the keys that `load` has written, and random values. Otherwise gets use at most 20,000 keys.
     package var usesDataSet: Bool = false
+    /// Otherwise consecutive keys of the data set lie in different shards.
+    package var usesHashTags: Bool = true
     package var seed: UInt64 = 0
 
     public init() {}
@@ -160,7 +162,9 @@ public struct ClusterBench: Sendable {
         }
     }
 
-    private func key(_ number: Int) -> [UInt8] { usesDataSet ? Workload.key(number) : Array("bench:\(number)".utf8) }
+    private func key(_ number: Int) -> [UInt8] {
+        usesDataSet ? Workload.key(number, hasTag: usesHashTags) : Array("bench:\(number)".utf8)
+    }
 
     private func drive(
         _ client: any BenchTarget, until end: ContinuousClock.Instant, _ schedule: Schedule,

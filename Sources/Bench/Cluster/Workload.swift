@@ -23,13 +23,13 @@ package struct Workload: Sendable {
         draw = KeyDraw(count: keyCount, exponent: skew, seed: seed)
     }
 
-    /// Keys of the data set sort by their numbers: 123456 is `bench:{00001234}56`.
-    package static func key(_ number: Int) -> [UInt8] {
+    /// Keys of the data set sort by their numbers: 123456 is `bench:{00001234}56`, or `bench:(00001234)56`.
+    package static func key(_ number: Int, hasTag: Bool = true) -> [UInt8] {
         let digits: [UInt8] = Array(String(number).utf8)
-        var key: [UInt8] = Array("bench:{".utf8)
+        var key: [UInt8] = Array((hasTag ? "bench:{" : "bench:(").utf8)
         key += repeatElement(UInt8(ascii: "0"), count: max(0, 10 - digits.count))
         key += digits
-        key.insert(UInt8(ascii: "}"), at: key.count - 2)
+        key.insert(UInt8(ascii: hasTag ? "}" : ")"), at: key.count - 2)
         return key
     }
 

@@ -28,6 +28,8 @@ struct BenchVerb: AsyncParsableCommand {
             String = "put"
         @Flag(help: "Use all keys of an earlier --work load. Without it, get and mix use at most 20000 keys.")
         var loaded: Bool = false
+        @Flag(help: "Load and use keys without hash tags, so that every scan spans all shards.")
+        var untagged: Bool = false
         @Option(help: "Benchmark the etcd member at HOST:PORT instead, over plaintext gRPC.") var etcd: String?
         @Option(help: "Selects the sequence of keys and operations.") var seed: UInt64 = 0
         @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
@@ -97,6 +99,7 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.skew = zipf ?? (bench.work.isYCSB ? 0.99 : 0)
                 bench.usesDataSet = loaded || bench.work.isYCSB || bench.work == .load
                 bench.seed = seed &+ UInt64(results.count) << 32
+                bench.usesHashTags = !untagged
                 bench.rate = rate
                 bench.serverPIDs = servers
                 let isTerminal = StandardError.isTerminal
