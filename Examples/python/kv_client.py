@@ -5,7 +5,6 @@ Run it to write and read a few keys under `example/`. docs/guides/grpc.md shows 
 
 import argparse
 import base64
-import heapq
 import os
 import sys
 import time
@@ -16,7 +15,6 @@ from pathlib import Path
 from typing import Any
 
 import grpc
-from flotilla.v1 import controller_pb2 as controller
 from flotilla.v1 import kv_pb2 as kv
 from google.protobuf.any_pb2 import Any as AnyMessage
 from google.protobuf.empty_pb2 import Empty
@@ -111,15 +109,10 @@ class Client:
         return expiry - result.time_ms if expiry else None
 
     def scan(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Keys and values in key order. Each page is consistent, but the whole scan is not."""
-        # The shard count never changes, so a follower's map will do.
-        config = self._call("Controller/Query", controller.QueryRequest(stale=True), controller.ConfigResponse).config
-        yield from heapq.merge(*(self._scan_shard(shard, prefix) for shard in range(config.shard_count)))
-
-    def _scan_shard(self, shard: int, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
-        scan = kv.Scan(shard=shard, start=prefix, end=prefix_end(prefix))
+        """Keys and values in key order. The scan is not one snapshot."""
+        scan = kv.ScanRange(start=prefix, end=prefix_end(prefix))
         while True:
-            page = self._send(kv.Request(scan=scan)).scan
+            page = self._send(kv.Request(scan_range=scan)).scan
             yield from ((pair.key, pair.value) for pair in page.pairs)
             if not page.more:
                 return

@@ -62,7 +62,9 @@ public final class FlotillaClient: Sendable {
     public static func executor() -> any TaskExecutor { EventLoops.next() }
 
     /// For a program of this package, before it connects or listens.
-    package static func prepareProcess(forNode: Bool) { EventLoops.prepare(forNode: forNode) }
+    package static func prepareProcess(eventLoops: Int?, default defaultCount: Int?) {
+        EventLoops.prepare(count: eventLoops, defaultCount: defaultCount)
+    }
 
     /// The streams would go on by themselves.
     deinit { close() }
@@ -135,68 +137,6 @@ public final class FlotillaClient: Sendable {
         return succeeded
     }
 
-    /// Pairs with `start <= key < end` in key order over all shards, at most `limit`. An empty `end` means no end.
-    ///
-    /// Each page of a shard is consistent in itself. A shard that moves meanwhile is read on at its new place,
-    /// from after the last key. A range within one hash tag queries only the shard of that tag.
-    public func scan(
-        start: [UInt8] = [], end: [UInt8] = [], limit: Int, keysOnly: Bool = false
-    ) async throws(ClientError) -> [Pair] {
-        var pairs: [Pair] = []
-        try await scan(start: start, end: end, limit: limit, keysOnly: keysOnly) { piece in
-            pairs += piece
-            return true
-        }
-        return pairs
-    }
-
-    /// A piece that `scan` hands over ends with the pair that reaches it.
-    private static let pieceBytes = 1 << 20
-
-    /// The same, piece by piece: nothing is kept of those that were taken.
-    ///
-    /// - Parameter take: false: no more are wanted.
-    public func scan(
-        start: [UInt8] = [], end: [UInt8] = [], limit: Int, keysOnly: Bool = false, take: ([Pair]) -> Bool
-    ) async throws(ClientError) {
-        try await scanRecords(start: start, end: end, limit: limit, keysOnly: keysOnly) {
-            take($0.map { ($0.key, $0.value) })
-        }
-    }
-
-    /// Like `scan`, with `KvPair.type`.
-    package func scanRecords(start: [UInt8], end: [UInt8], limit: Int, keysOnly: Bool, take: ([KvPair]) -> Bool)
-        async throws(ClientError)
-    {
-        var shards: [ShardID] = try await newestShards()
-        if Slot.isFixed(from: start, to: end) { shards = [Slot.shard(of: start, shardCount: shards.count)] }
-        var cursors: [ShardCursor] = shards.map { ShardCursor(shard: $0, next: start) }
-        var (merged, count, bytes): ([KvPair], Int, Int) = ([], 0, 0)
-        let page = max(0, min(limit, 1_000))
-        // The first pages of all shards at once, with about twice what each has part in; later ones as the merge uses them up.
-        try await fill(
-            &cursors, end: end, page: min(page, 2 * page / max(1, cursors.count) + 16), keysOnly: keysOnly)
-        while count < limit {
-            for index in cursors.indices where cursors[index].needsPage {
-                try await fill(&cursors[index], end: end, page: page, keysOnly: keysOnly)
-            }
-            cursors.removeAll { $0.head == nil && $0.isDone }
-            let heads = cursors.indices.filter { cursors[$0].head != nil }
-            guard
-                let least = heads.min(by: { left, right in
-                    (cursors[left].head?.key ?? []).lexicographicallyPrecedes(cursors[right].head?.key ?? [])
-                }), let pair = cursors[least].takeHead()
-            else { break }
-            merged.append(pair)
-            count += 1
-            bytes += pair.key.count + pair.value.count + 64
-            guard bytes >= Self.pieceBytes else { continue }
-            guard take(merged) else { return }
-            (merged, bytes) = ([], 0)
-        }
-        if !merged.isEmpty { _ = take(merged) }
-    }
-
     // MARK: - What the shards themselves are asked
 
     /// - Parameter changes: it may have been done, though nobody has answered.
@@ -210,68 +150,6 @@ public final class FlotillaClient: Sendable {
     func controllerMap() async throws(ClientError) -> ShardMap {
         try checkCanStart()
         return try await controller.query().map
-    }
-
-    // MARK: - Scans
-
-    private struct ShardCursor: Sendable {
-        let shard: ShardID
-        var next: [UInt8]
-        var page: [KvPair] = []
-        var position = 0
-        var isDone = false
-
-        init(shard: ShardID, next: [UInt8]) {
-            self.shard = shard
-            self.next = next
-        }
-
-        var head: KvPair? { position < page.count ? page[position] : nil }
-        var needsPage: Bool { position >= page.count && !isDone }
-
-        mutating func takeHead() -> KvPair? {
-            defer { position += 1 }
-            return head
-        }
-    }
-
-    private func fill(
-        _ cursors: inout [ShardCursor], end: [UInt8], page: Int, keysOnly: Bool
-    ) async throws(ClientError) {
-        let copies = cursors
-        let filled = await withTaskGroup(of: (Int, Result<ShardCursor, ClientError>).self) { group in
-            for (index, cursor) in copies.enumerated() {
-                group.addTask {
-                    var cursor = cursor
-                    do throws(ClientError) {
-                        try await self.fill(&cursor, end: end, page: page, keysOnly: keysOnly)
-                        return (index, .success(cursor))
-                    } catch {
-                        return (index, .failure(error))
-                    }
-                }
-            }
-            var filled: [(Int, Result<ShardCursor, ClientError>)] = []
-            for await result in group { filled.append(result) }
-            return filled
-        }
-        for (index, result) in filled { cursors[index] = try result.get() }
-    }
-
-    private func fill(
-        _ cursor: inout ShardCursor, end: [UInt8], page: Int, keysOnly: Bool
-    ) async throws(ClientError) {
-        let shard = cursor.shard
-        let scan = KvScan(shard: shard, start: cursor.next, end: end, limit: page, keysOnly: keysOnly)
-        let call = KvCall(.shard(shard), isWrite: false, end: ClientClock.now + options.deadline)
-        guard case .page(let pairs, let more) = try await carryOut(call, { _ in .operation(.scan(scan)) }) else {
-            throw Self.confused
-        }
-        cursor.page = pairs
-        cursor.position = 0
-        cursor.isDone = !more
-        // The smallest key after the last one.
-        if let last = cursor.page.last { cursor.next = last.key + [0] }
     }
 
     // MARK: - Attempts
@@ -422,35 +300,31 @@ public final class FlotillaClient: Sendable {
         }
     }
 
-    /// The shards of the newest map, or of the present one if the controller doesn't answer: who has a map can do without
-    /// it, as for a get.
-    private func newestShards() async throws(ClientError) -> [ShardID] {
+    var routes: FlotillaClientCore.RoutingTable { state.withLock { $0.routes } }
+
+    /// Asks the controller only if the client has no shard map yet.
+    func loadedRoutes() async throws(ClientError) -> FlotillaClientCore.RoutingTable {
         try checkCanStart()
         let end = ClientClock.now + options.deadline
         while true {
-            let (hasMap, until, wish) = state.withLock { state in
-                let (hasMap, now) = (!state.routes.isEmpty, ClientClock.now)
-                let until = hasMap ? min(end, now + ClientState.mapPatience) : end
-                return (hasMap, until, state.wishForMap(beyond: nil, until: until, now: now))
+            let wish = state.withLock {
+                $0.routes.isEmpty ? $0.wishForMap(beyond: nil, until: end, now: ClientClock.now) : .goOn
             }
             let answer: MapListeners.Answer
             switch wish {
-            case .goOn: return state.withLock { $0.routes.shardIDs }
-            case .wait: answer = await awaitMap(until: until)
+            case .goOn: return routes
+            case .wait: answer = await awaitMap(until: end)
             case .ask:
-                answer = await askMap(patience: until - ClientClock.now)
+                answer = await askMap(patience: end - ClientClock.now)
                 state.withLock { $0.questionIsOver() }
                 listeners.tell(answer)
             }
             switch answer {
             case .success(let map):
-                return state.withLock { state in
-                    state.routes.adopt(map)
-                    return state.routes.shardIDs
-                }
+                adopt(map)
+                return routes
             case .failure(let error):
-                if hasMap { return state.withLock { $0.routes.shardIDs } }
-                // Who only listened asks himself.
+                // A caller that only waited for another one's request sends its own.
                 if wish == .ask || error.code != .unavailable || Task.isCancelled || ClientClock.now >= end {
                     throw error
                 }

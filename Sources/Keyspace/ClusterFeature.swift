@@ -28,6 +28,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case requestBudgets
     /// Apply validates a script at the time of its run, so a key that expires meanwhile is no conflict.
     case scriptTimes
+    /// One request scans several shards of a group.
+    case groupScans
     /// An entry states how many bytes it may write, and apply refuses it beyond that.
     case writeAllowances
     /// Large sorted sets have rank counts, and small collections leave their deleted rows behind.
@@ -41,6 +43,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
+        case .groupScans: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches: .v4
         }
@@ -64,6 +67,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .largeResults: "keeping large results"
         case .scriptConfirmation: "confirming a script's result"
         case .requestBudgets: "a request budget"
+        case .groupScans: "a scan of several shards"
         case .scriptTimes: "a script's own time"
         case .writeAllowances: "a write allowance"
         case .collectionMaintenance: "counting ranks"

@@ -58,7 +58,7 @@ public struct KvRequest: Sendable, Equatable {
         case .get(let key): key.count + Self.frameBytes
         case .closeSession(_, let token): token.count + Self.frameBytes
         case .listSessions: SessionStamp.tokenBytes + Self.frameBytes
-        case .scan(let scan): scan.start.count + scan.end.count + Self.frameBytes
+        case .scan(let scan): scan.start.count + scan.end.count + 4 * (scan.shards?.count ?? 0) + Self.frameBytes
         case .transact(let transaction, _): transaction.payloadBytes + Self.frameBytes
         case .write(let key, let operation, _):
             switch operation {
@@ -85,6 +85,16 @@ public struct KvScan: Sendable, Equatable {
     public var keysOnly: Bool
     /// Fill in `KvPair.expiry`. It has no effect with `keysOnly`.
     package var withExpiry: Bool = false
+    /// Makes it a `ScanRange` of these shards, of which `shard` is the first. Empty means the whole cluster.
+    package var shards: [ShardID]? { didSet { shard = shards?.first ?? shard } }
+    /// The page ends with the pair that reaches this size; 0: the server's choice. Only `ScanRange` transmits it.
+    package var bytesMax: Int = 0
+
+    package static let pageRowsMax: Int = 1_000
+    package static let pageBytesMax: Int = 1 << 20
+
+    package var pageRows: Int { limit == 0 ? Self.pageRowsMax : min(limit, Self.pageRowsMax) }
+    package var pageBytes: Int { bytesMax == 0 ? Self.pageBytesMax : min(bytesMax, Self.pageBytesMax) }
 
     public init(shard: ShardID, start: [UInt8] = [], end: [UInt8] = [], limit: Int = 0, keysOnly: Bool = false) {
         self.shard = shard

@@ -17,6 +17,8 @@ package protocol PipelineHost: AnyObject, Sendable {
 
     /// Runs the request's `KvCall`.
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void)
+    /// Provides the routes that `forward` uses. They are empty if no shard map can be fetched.
+    func withRoutes(_ done: @escaping @Sendable (RoutingTable) -> Void)
     /// Runs a computation on so many bytes apart from Raft and the event loop.
     func offload(bytes: Int, _ body: @escaping @Sendable () -> Void)
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void)

@@ -73,6 +73,9 @@ package final class Request: @unchecked Sendable {
 
     var batch: CommandBatch? { if case .execute(let batch) = operation { batch } else { nil } }
 
+    /// The `shards` of a `ScanRange`.
+    var shardList: [ShardID]? { if case .scan(let scan) = operation { scan.shards } else { nil } }
+
     /// Returns the first transaction's refusal. If a later one is refused, the batch is cut before it.
     @inline(__always)
     func checkTransactions(_ refusal: (Transaction) -> KvError?) -> KvError? {

@@ -33,6 +33,7 @@ package final class RequestPipeline: Sendable {
     let forwardsByDefault: Bool
     package let work: OpenWork
     package let requeuer: Requeuer = Requeuer()
+    let clusterScans: AnswerGate = AnswerGate(ClusterScan.concurrentMax)
     let logClock: LogClock = LogClock()
     let scripts: ScriptQueue = ScriptQueue(.writing)
     let readingScripts: ScriptQueue = ScriptQueue(.reading)

@@ -123,6 +123,8 @@ KV = [
         [
             {"get": {"key": KEY}},
             {"scan": {"start": b"{t}a", "end": b"{t}b"}},
+            {"scan_range": {"start": b"{t}a", "end": b"{t}b"}},
+            {"scan_range": {"start": b"{t}a", "end": b"{t}b", "shards": [0]}},
             step(read={}),
             step(list={"limit": 1}),
             step(check={"if": {"present": True}}),
@@ -159,6 +161,8 @@ KV = [
         ADMIN,
         [
             {"scan": {"start": b"{t}a"}},
+            {"scan_range": {"start": b"{t}a"}},
+            {"scan_range": {"shards": [0]}},
             {"list_sessions": {}},
             step(b"{t}", list={"limit": 1}),
             step(b"{t}", delete_all={"limit": 1}),

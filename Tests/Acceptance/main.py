@@ -62,6 +62,7 @@ import transfer_checks  # noqa: F401
 import upgrade_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401
+import scan_checks  # noqa: F401
 import selection
 
 JOBS = 5

@@ -106,10 +106,12 @@ import Wire
         case 0: operation = .get(key: random.bytes())
         case 8: operation = .transact(transaction(&random), random.maybe(stamp))
         case 1:
-            operation = .scan(
-                KvScan(
-                    shard: shard, start: random.bytes(64), end: random.bytes(64), limit: Int(random.number(1_000)),
-                    keysOnly: .random(using: &random)))
+            var scan = KvScan(
+                shard: shard, start: random.bytes(64), end: random.bytes(64), limit: Int(random.number(1_000)),
+                keysOnly: .random(using: &random))
+            scan.shards = random.maybe { _ in [shard, 1_024] }
+            if scan.shards != nil { scan.bytesMax = Int(random.number(1_000)) }
+            operation = .scan(scan)
         case 2: operation = .closeSession(shard, token: random.bytes(16))
         case 3:
             let after = random.maybe { KvSession(token: [1] + $0.bytes(15), end: $0.number()) }

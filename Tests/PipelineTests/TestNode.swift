@@ -42,6 +42,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     var tasks: [() throws -> Void] = []
     private(set) lazy var pipeline = RequestPipeline(self, group: self, forwardsByDefault: false)
 
+    private var routes = RoutingTable()
     private let engine = MemoryEngine()
     private let families: FamilyTable
     private var storage: GroupStorage<GroupMachine>
@@ -64,11 +65,12 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     }
 
     func adopt(owner: GroupID, number: UInt64) {
-        pipeline.adopt(
-            ShardMap(
-                number: number, clusterID: [1],
-                groups: [7: .init(addresses: [address]), 8: .init(addresses: ["other"])],
-                shards: Array(repeating: .init(gid: owner, epoch: 1), count: 2)))
+        let map = ShardMap(
+            number: number, clusterID: [1],
+            groups: [7: .init(addresses: [address]), 8: .init(addresses: ["other"])],
+            shards: Array(repeating: .init(gid: owner, epoch: 1), count: 2))
+        pipeline.adopt(map)
+        routes.adopt(map)
     }
 
     @discardableResult func apply(_ payload: [UInt8]) throws -> GroupReply {
@@ -154,6 +156,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func forward(_ request: ForwardedRequest, done: @escaping @Sendable (KvResponse.Result) -> Void) {
         forwarded.append((request, done))
     }
+
+    func withRoutes(_ done: @escaping @Sendable (RoutingTable) -> Void) { done(routes) }
 
     func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline) {
         propose(entries, isUrgent: false) { pipeline.applied(writes[$0], $1) }

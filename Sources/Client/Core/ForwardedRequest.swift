@@ -33,6 +33,7 @@ package struct ForwardedRequest: Sendable {
         (call.onBehalfOf, call.isAbandoned, call.relaysSessionErrors) = (onBehalfOf, isAbandoned, !needsSession)
         if needsOutcome { call.resolutionDeadline = now + Self.resolutionTimeout }
         if timeout == nil, case .batch = body { call.attemptExtension = Self.executionTimeout }
+        if case .operation(.scan(let scan)) = body { call.hasShardList = scan.shards != nil }
         return call
     }
 

@@ -61,6 +61,8 @@ package struct KvCall: Sendable {
     package var onBehalfOf: String?
     /// The first attempt of a read may go to any replica. Retries go to the leader.
     package var allowsFollower: Bool = false
+    /// The request scans several shards. If a group cannot serve them together, its error is the result.
+    package var hasShardList: Bool = false
 
     private let subject: Subject
     private let isWrite: Bool
@@ -239,6 +241,7 @@ package struct KvCall: Sendable {
     private mutating func refused(
         _ error: KvError, by ask: Ask, _ state: inout ClientState, _ now: Duration
     ) -> Step {
+        if hasShardList, error.refusesShardList { return finish(.done(.failed(error)), &state) }
         reason = error.message
         handshakes.responded(leader: error.leader)
         let wish = min(Self.retryAfterMax, .milliseconds(Int64(error.retryAfterMilliseconds)))

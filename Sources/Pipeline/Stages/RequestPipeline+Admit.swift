@@ -30,7 +30,11 @@ extension RequestPipeline {
         case .closeSession(_, let token) where token.count != SessionStamp.tokenBytes:
             return KvError(.invalidArgument, "a session token has \(SessionStamp.tokenBytes) bytes")
         default:
-            guard let shard = request.shard, case let count = routes.shardCount ?? Limits.shardCountMax,
+            let shards = request.shardList ?? []
+            guard zip(shards, shards.dropFirst()).allSatisfy(<) else {
+                return KvError(.invalidArgument, "`shards` is not strictly ascending; sort it and remove duplicates")
+            }
+            guard let shard = shards.last ?? request.shard, case let count = routes.shardCount ?? Limits.shardCountMax,
                 shard.index >= count
             else { return nil }
             return KvError(.invalidArgument, "shard \(shard) is out of range; there are shards 0 to \(count - 1)")

@@ -54,6 +54,7 @@ extension RequestPipeline: KvHandler {
         let decoded: Request = Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
         decoded.onBehalfOf = request.onBehalfOf
         decoded.isFollowerRead = request.followerRead
+        if case .scan(let scan) = operation, scan.shards == [] { decoded.routing = .remote }
         return decoded
     }
 

@@ -13,6 +13,7 @@ extension RequestPipeline {
             work.begin(.request)
             work.end(exchange(&request.kind, with: .request))
         }
+        if case .scan(let scan) = request.operation, scan.shards == [] { return scanCluster(scan, for: request) }
         guard !request.isRead, let batch = request.batch, batch.traits.contains(.returnsValues) else {
             return send(request, leaving: nil)
         }
@@ -36,14 +37,18 @@ extension RequestPipeline {
         let refusal =
             request.backpressure ?? request.checkTransactions { $0.traits.contains(.typed) ? versionError($0) : nil }
         guard refusal == nil, let body = encode(request) else { return done(.failed(refusal ?? .notForwardable)) }
-        var forwarded = ForwardedRequest(
-            body, to: request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0), isRead: request.isRead)
+        let subject: KvCall.Subject = request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0)
+        host.forward(forwarded(body, to: subject, for: request), done: done)
+    }
+
+    func forwarded(_ body: KvRequest.Body, to subject: KvCall.Subject, for request: Request) -> ForwardedRequest {
+        var forwarded = ForwardedRequest(body, to: subject, isRead: request.isRead)
         let (caller, principal) = (request.caller, request.caller.principal)
         forwarded.onBehalfOf = principal == .node ? request.onBehalfOf : host.authorizer.forwardedName(of: principal)
         forwarded.timeout = caller.remainingTime
         forwarded.needsOutcome = caller === requeuer.caller || request.isClientPop
         forwarded.isAbandoned = { caller.isGone }
-        host.forward(forwarded, done: done)
+        return forwarded
     }
 
     private func encode(_ request: Request) -> KvRequest.Body? {

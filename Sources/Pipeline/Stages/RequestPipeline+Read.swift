@@ -7,8 +7,9 @@ internal import RaftLog
 
 /// Read stage: evaluates a request on a snapshot that ReadIndex has confirmed.
 extension RequestPipeline {
-    private static let pageBytesMax: Int = 1 << 20
     private static let pageRowsMax: Int = 1_000
+    /// A deferred reply does not yet count against its client's memory.
+    private static let deferredBytesMax: Int = 2 << 10
 
     private enum Evaluation {
         case response(KvResponse.Result)
@@ -18,10 +19,18 @@ extension RequestPipeline {
     }
 
     /// If it throws, the request has no response yet.
-    package func read(_ request: Request, _ reader: GroupReader) throws(EngineError) {
+    ///
+    /// - Parameter deferring: sends a small reply a moment later, together with others.
+    package func read(
+        _ request: Request, _ reader: GroupReader, deferring: ((@escaping @Sendable () -> Void) -> Void)? = nil
+    ) throws(EngineError) {
         if let error = request.backpressure { return reply(to: request, .failed(error)) }
         switch try evaluate(request, reader, mayWait: request.mayWait) {
-        case .success(.response(let result))?: reply(to: request, result)
+        case .success(.response(let result))?:
+            guard let deferring, case .value(let value) = result, value?.count ?? 0 <= Self.deferredBytesMax else {
+                return reply(to: request, result)
+            }
+            deferring { self.reply(to: request, result) }
         case .success(.executed(let outcome))?: reply(to: request, executed: outcome)
         case .success(.owned)?: forward(request)
         case .failure(let refusal)?: reroute(request, after: refusal)
@@ -67,19 +76,7 @@ extension RequestPipeline {
                 }
                 return .success(.executed(outcome))
             }
-        case .scan(let scan):
-            // Most shards have no key in a bounded range, and then need no look at their expiry index.
-            let isBounded: Bool = !scan.end.isEmpty
-            if mayWait, !isBounded, try hasDueKey(scan.shard, reader) { return nil }
-            let page: Result<(pairs: [KvPair], more: Bool), KeyRefusal> = try reader.scan(
-                scan.shard, start: scan.start, end: scan.end, limit: Self.pageSize(scan.limit), keysOnly: scan.keysOnly,
-                withExpiry: scan.withExpiry, bytesMax: Self.pageBytesMax)
-            if mayWait, isBounded, case .success(let found) = page, !found.pairs.isEmpty,
-                try hasDueKey(scan.shard, reader)
-            {
-                return nil
-            }
-            return page.map { .response(.page(pairs: $0.pairs, more: $0.more)) }
+        case .scan(let scan): return try page(scan, reader, mayWait: mayWait)?.map { .response($0) }
         case .listSessions(let page):
             let time: Milliseconds = try reader.time(of: page.shard)
             return try reader.sessions(page.shard, after: page.after, limit: Self.pageSize(page.limit)).map {
@@ -87,11 +84,6 @@ extension RequestPipeline {
             }
         case .closeSession, .clear: invariantFailure("a write reached the read stage")
         }
-    }
-
-    private func hasDueKey(_ shard: ShardID, _ reader: GroupReader) throws(EngineError) -> Bool {
-        guard let expiry = try reader.nextKeyEnd(shard) else { return false }
-        return try expiry <= reader.time(of: shard, at: group?.time)
     }
 
     private static func pageSize(_ limit: Int) -> Int { limit == 0 ? pageRowsMax : min(limit, pageRowsMax) }

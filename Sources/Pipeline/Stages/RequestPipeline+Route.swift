@@ -49,6 +49,8 @@ extension RequestPipeline {
         let refusal: KvError? =
             if request.single == nil, case .execute = request.operation {
                 request.checkTransactions { group.fencing(of: routes.shard(of: $0)) }
+            } else if request.single == nil, let shards = request.shardList {
+                shards.compactMap { group.fencing(of: $0) }.first
             } else { group.fencing(of: request.shard) }
         if let refusal {
             reroute(request, after: refusal)

@@ -115,13 +115,15 @@ final class LocalGroup: GroupReplica {
     }
 
     private func clientReads(_ reads: [Request], _ pipeline: RequestPipeline) -> [ClientRead] {
-        let read: @Sendable (Int, ReadResult) -> Bool = { [self] index, result in
+        let read: @Sendable (Int, ReadResult, ReplyBatch?) -> Bool = { [self] index, result, replies in
             switch result {
             case .notLeader: pipeline.reroute(reads[index], after: notLeader())
             case .busy: pipeline.reroute(reads[index], after: .overloaded)
             case .failed(let error): pipeline.reroute(reads[index], after: KvError(.internal, error.description))
             case .ready(let snapshot):
-                do throws(EngineError) { try pipeline.read(reads[index], GroupReader(layout, in: snapshot)) } catch {
+                do throws(EngineError) {
+                    try pipeline.read(reads[index], GroupReader(layout, in: snapshot), deferring: replies?.add)
+                } catch {
                     // The row cache lacks a row. The host calls again with an engine snapshot.
                     if error == ClientRead.notInMemory { return false }
                     pipeline.reroute(reads[index], after: unreadable(error))
@@ -129,7 +131,7 @@ final class LocalGroup: GroupReplica {
             }
             return true
         }
-        return reads.indices.map { ClientRead(at: $0, read) }
+        return reads.indices.map { ClientRead(at: $0, batching: read) }
     }
 
     // MARK: - Metrics
@@ -150,7 +152,7 @@ final class LocalGroup: GroupReplica {
         if let single = request.single { return record(single) }
         switch request.operation {
         case .execute(let batch): for index in 0..<executed { record(batch[index]) }
-        case .scan: record(.scan, request.shard)
+        case .scan(let scan): record(.scan, scan.shards == nil ? request.shard : nil)
         case .listSessions, .closeSession, .clear: break
         }
     }

@@ -39,6 +39,10 @@ final class NodeHost: PipelineHost {
         forwarder.forward(request, done: done)
     }
 
+    func withRoutes(_ done: @escaping @Sendable (FlotillaClientCore.RoutingTable) -> Void) {
+        forwarder.withRoutes(done)
+    }
+
     func offload(bytes: Int, _ body: @escaping @Sendable () -> Void) {
         (bytes < Self.largeBytesMin ? queues.small : queues.large).async(execute: body)
     }

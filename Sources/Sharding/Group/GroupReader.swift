@@ -204,9 +204,10 @@ public struct GroupReader {
         var more = false
         let upper = end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(end)
         // Only its record shows that a key has expired. The expiry index tells whether a scan of keys must read those.
-        let now: Milliseconds = try time(of: shard)
         let firstExpiry: Milliseconds? = try keysOnly ? firstKeyEnd(in: family, after: 0) : nil
-        let readsRecords: Bool = !keysOnly || firstExpiry.map { $0 <= now } ?? false
+        // Most pages have no key with a TTL, and need no time.
+        var now: Milliseconds? = try firstExpiry == nil ? nil : time(of: shard)
+        let readsRecords: Bool = !keysOnly || firstExpiry.map { $0 <= now ?? 0 } ?? false
         let contents: CursorContents = readsRecords ? .pairs : .keys
         let cursor = try view.cursor(
             family, lower: KeyRows.userKey(start), upper: upper, reverse: false, reading: contents)
@@ -216,23 +217,26 @@ public struct GroupReader {
                 more = true
                 break
             }
+            let isFull = pairs.count >= limit || (bytes >= bytesMax && !pairs.isEmpty)
+            var (pair, expiry) = (KvPair(key: [], value: []), Milliseconds?.none)
             let isShown: Void? = try cursor.next { key, value in
-                if readsRecords, let end = KeyRows.end(ofRecord: value), end <= now { return }
-                if pairs.count >= limit || (bytes >= bytesMax && !pairs.isEmpty) {
-                    more = true
-                    return
-                }
-                let record =
-                    keysOnly || KeyRows.type(ofFlags: value.first) != .string
-                    ? [] : KeyRows.value(ofRecord: Array(value))
-                pairs.append(KvPair(key: Array(key.dropFirst()), value: record))
-                if !keysOnly, case let type = KeyRows.type(ofFlags: value.first), type != .string {
-                    pairs[pairs.count - 1].type = type.name
-                }
-                if withExpiry, !keysOnly { pairs[pairs.count - 1].expiry = KeyRows.end(ofRecord: value) ?? .max }
-                bytes += key.count + record.count
+                if readsRecords { expiry = KeyRows.end(ofRecord: value) }
+                if isFull || expiry ?? .max <= now ?? 0 { return }
+                pair.key = Array(UnsafeRawBufferPointer(rebasing: key.dropFirst()))
+                guard !keysOnly else { return }
+                let type = KeyRows.type(ofFlags: value.first)
+                if type == .string { pair.value = Array(KeyRows.value(ofRecord: value)) } else { pair.type = type.name }
+                if withExpiry { pair.expiry = expiry ?? .max }
             }
             if isShown == nil { break }
+            if let expiry {
+                if now == nil { now = try time(of: shard) }
+                if expiry <= now ?? 0 { continue }
+            }
+            more = isFull
+            if isFull { break }
+            bytes += 1 + pair.key.count + pair.value.count
+            pairs.append(pair)
         }
         return .success((pairs: pairs, more: more))
     }

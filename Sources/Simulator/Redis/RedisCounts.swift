@@ -6,6 +6,7 @@ package struct RedisCounts: Sendable, Codable {
         case forwarded = "forwarded requests"
         case retries = "deduplicated retries"
         case cutBatches = "cut batches"
+        case scans = "cluster scans"
         case followerReads = "follower reads"
         case conflicts = "script conflicts"
         case timedScripts = "scripts retried past an expiry"

@@ -89,6 +89,10 @@ final class SimulatedHost: PipelineHost, GroupReplica, @unchecked Sendable {
         }
     }
 
+    func withRoutes(_ done: @escaping @Sendable (RoutingTable) -> Void) {
+        emit { done($0.nodes[$1].frontEnd?.forwarder.state.routes ?? RoutingTable()) }
+    }
+
     func reportLoss(from key: [UInt8], because reason: String) {
         if !hasLackedSession { emit { world, _ in try world.violate("a requeue fails: \(reason)") } }
     }

@@ -226,6 +226,7 @@ public struct World {
         if options.upgrades { queue.schedule(.upgrade, at: 1_500) }
         if options.usesRedis {
             queue.schedule(.redis { try $0.runRedisClients() }, at: 800)
+            queue.schedule(.redis { $0.runScans() }, at: 800)
             queue.schedule(.redis { try $0.stopRedisClients() }, at: options.faultyTime + options.healingTime - 2_000)
         }
         queue.schedule(.heal, at: options.faultyTime)

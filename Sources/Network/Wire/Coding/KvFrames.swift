@@ -196,6 +196,7 @@ extension KvRequest {
         switch operation {
         case .get(let key): message.field(10, expecting: key.count + 2) { $0.field(1, key) }
         case .write(let key, let write, _): write.write(key, to: &message, expecting: payloadBytes)
+        case .scan(let scan) where scan.shards != nil: message.optionalField(19, scan.wireRange.encoded)
         case .scan(let scan):
             message.field(15) {
                 $0.field(1, UInt64(scan.shard.rawValue))
@@ -250,7 +251,7 @@ extension KeyOperation {
 }
 
 extension KvResponse {
-    /// Values and what writes answer. `nil`: something else, which the generated code is to read.
+    /// Values, pages and the results of writes. `nil`: something else, which the generated code is to read.
     fileprivate init?(plain bytes: UnsafeRawBufferPointer) {
         var id: UInt64 = 0
         var result: Result?
@@ -264,6 +265,9 @@ extension KvResponse {
                         return nil
                     }
                     result = found
+                case (15, .bytes):
+                    guard result == nil, let page = try Self.page(try reader.blob()) else { return nil }
+                    result = page
                 default: return nil
                 }
             }
@@ -272,6 +276,22 @@ extension KvResponse {
         }
         guard let result else { return nil }
         self.init(id: id, result)
+    }
+
+    /// Returns `nil` unless every pair has only a key and a value.
+    private static func page(_ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {
+        var (pairs, more) = ([KvPair](), false)
+        var reader = ProtobufReader(bytes)
+        while let field = try reader.next() {
+            switch (field.number, field.type) {
+            case (1, .bytes):
+                guard let pair = PlainFields(try reader.blob()), pair.third == nil else { return nil }
+                pairs.append(KvPair(key: pair.first ?? [], value: pair.second ?? []))
+            case (2, .varint): more = try reader.varint() != 0
+            default: return nil
+            }
+        }
+        return .page(pairs: pairs, more: more)
     }
 
     private static func result(_ number: UInt64, _ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {

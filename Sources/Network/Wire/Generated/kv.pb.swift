@@ -222,113 +222,154 @@ public nonisolated struct Flotilla_V1_SessionResponse: Sendable {
   public init() {}
 }
 
-public nonisolated struct Flotilla_V1_Request: Sendable {
+public nonisolated struct Flotilla_V1_Request: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// Chosen by the client, unique among its unanswered requests; the answer carries it.
-  public var id: UInt64 = 0
+  public var id: UInt64 {
+    get {_storage._id}
+    set {_uniqueStorage()._id = newValue}
+  }
 
   /// Writes only: the session's token (16 bytes), its end in milliseconds of log time (Unix epoch),
   /// the number of this write (from 1, one number per write, the same in a retry), and the lowest
   /// number that is still without an answer (earlier answers may be forgotten).
-  public var session: Data = Data()
+  public var session: Data {
+    get {_storage._session}
+    set {_uniqueStorage()._session = newValue}
+  }
 
-  public var sessionEndMs: UInt64 = 0
+  public var sessionEndMs: UInt64 {
+    get {_storage._sessionEndMs}
+    set {_uniqueStorage()._sessionEndMs = newValue}
+  }
 
-  public var sequence: UInt64 = 0
+  public var sequence: UInt64 {
+    get {_storage._sequence}
+    set {_uniqueStorage()._sequence = newValue}
+  }
 
-  public var lowestUnanswered: UInt64 = 0
+  public var lowestUnanswered: UInt64 {
+    get {_storage._lowestUnanswered}
+    set {_uniqueStorage()._lowestUnanswered = newValue}
+  }
 
   /// The config number by which the client chose this group.
-  public var config: UInt64 = 0
+  public var config: UInt64 {
+    get {_storage._config}
+    set {_uniqueStorage()._config = newValue}
+  }
 
   /// The first eight bytes of the cluster's ID, as a big-endian number: a node of another cluster, which has
   /// come to listen at the address, refuses. 0: the client doesn't say.
-  public var cluster: UInt64 = 0
+  public var cluster: UInt64 {
+    get {_storage._cluster}
+    set {_uniqueStorage()._cluster = newValue}
+  }
 
   /// Asks any node to forward the request to the right leader, instead of returning NOT_LEADER or WRONG_GROUP.
-  public var forward: Bool = false
+  public var forward: Bool {
+    get {_storage._forward}
+    set {_uniqueStorage()._forward = newValue}
+  }
 
   /// Lets a follower serve a read, which stays linearizable. A follower that cannot serve it returns NOT_LEADER.
-  public var followerRead: Bool = false
+  public var followerRead: Bool {
+    get {_storage._followerRead}
+    set {_uniqueStorage()._followerRead = newValue}
+  }
 
   /// Between nodes: the user whose rights apply to a forwarded request. Ignored without a node certificate.
-  public var onBehalfOf: String = String()
+  public var onBehalfOf: String {
+    get {_storage._onBehalfOf}
+    set {_uniqueStorage()._onBehalfOf = newValue}
+  }
 
-  public var op: Flotilla_V1_Request.OneOf_Op? = nil
+  public var op: OneOf_Op? {
+    get {return _storage._op}
+    set {_uniqueStorage()._op = newValue}
+  }
 
   public var get: Flotilla_V1_Get {
     get {
-      if case .get(let v)? = op {return v}
+      if case .get(let v)? = _storage._op {return v}
       return Flotilla_V1_Get()
     }
-    set {op = .get(newValue)}
+    set {_uniqueStorage()._op = .get(newValue)}
   }
 
   public var put: Flotilla_V1_Put {
     get {
-      if case .put(let v)? = op {return v}
+      if case .put(let v)? = _storage._op {return v}
       return Flotilla_V1_Put()
     }
-    set {op = .put(newValue)}
+    set {_uniqueStorage()._op = .put(newValue)}
   }
 
   public var append: Flotilla_V1_Append {
     get {
-      if case .append(let v)? = op {return v}
+      if case .append(let v)? = _storage._op {return v}
       return Flotilla_V1_Append()
     }
-    set {op = .append(newValue)}
+    set {_uniqueStorage()._op = .append(newValue)}
   }
 
   public var delete: Flotilla_V1_Delete {
     get {
-      if case .delete(let v)? = op {return v}
+      if case .delete(let v)? = _storage._op {return v}
       return Flotilla_V1_Delete()
     }
-    set {op = .delete(newValue)}
+    set {_uniqueStorage()._op = .delete(newValue)}
   }
 
   public var compareAndSet: Flotilla_V1_CompareAndSet {
     get {
-      if case .compareAndSet(let v)? = op {return v}
+      if case .compareAndSet(let v)? = _storage._op {return v}
       return Flotilla_V1_CompareAndSet()
     }
-    set {op = .compareAndSet(newValue)}
+    set {_uniqueStorage()._op = .compareAndSet(newValue)}
   }
 
   public var scan: Flotilla_V1_Scan {
     get {
-      if case .scan(let v)? = op {return v}
+      if case .scan(let v)? = _storage._op {return v}
       return Flotilla_V1_Scan()
     }
-    set {op = .scan(newValue)}
+    set {_uniqueStorage()._op = .scan(newValue)}
   }
 
   public var closeSession: Flotilla_V1_CloseSession {
     get {
-      if case .closeSession(let v)? = op {return v}
+      if case .closeSession(let v)? = _storage._op {return v}
       return Flotilla_V1_CloseSession()
     }
-    set {op = .closeSession(newValue)}
+    set {_uniqueStorage()._op = .closeSession(newValue)}
   }
 
   public var listSessions: Flotilla_V1_ListSessions {
     get {
-      if case .listSessions(let v)? = op {return v}
+      if case .listSessions(let v)? = _storage._op {return v}
       return Flotilla_V1_ListSessions()
     }
-    set {op = .listSessions(newValue)}
+    set {_uniqueStorage()._op = .listSessions(newValue)}
   }
 
   public var transaction: Flotilla_V1_Transaction {
     get {
-      if case .transaction(let v)? = op {return v}
+      if case .transaction(let v)? = _storage._op {return v}
       return Flotilla_V1_Transaction()
     }
-    set {op = .transaction(newValue)}
+    set {_uniqueStorage()._op = .transaction(newValue)}
+  }
+
+  public var scanRange: Flotilla_V1_ScanRange {
+    get {
+      if case .scanRange(let v)? = _storage._op {return v}
+      return Flotilla_V1_ScanRange()
+    }
+    set {_uniqueStorage()._op = .scanRange(newValue)}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -343,10 +384,13 @@ public nonisolated struct Flotilla_V1_Request: Sendable {
     case closeSession(Flotilla_V1_CloseSession)
     case listSessions(Flotilla_V1_ListSessions)
     case transaction(Flotilla_V1_Transaction)
+    case scanRange(Flotilla_V1_ScanRange)
 
   }
 
   public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 /// The client will not use its session (`Request.session`) again in this shard. The answer is a PutResult.
@@ -1030,6 +1074,38 @@ public nonisolated struct Flotilla_V1_Scan: Sendable {
   public init() {}
 }
 
+/// One page of a key range over all shards, in key order. Any node serves it, and returns a ScanResult.
+/// While `more` is set, continue with `start` = the last key followed by a zero byte.
+public nonisolated struct Flotilla_V1_ScanRange: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// Empty: the whole cluster. Otherwise shards of one group in ascending order, which its leader reads from one
+  /// snapshot. That needs cluster version 4, and fails with WRONG_GROUP unless the group serves all of them.
+  public var shards: [UInt32] = []
+
+  public var start: Data = Data()
+
+  /// Exclusive; empty means the end.
+  public var end: Data = Data()
+
+  /// Pairs in the page. The default and the maximum are 1,000.
+  public var limit: UInt32 = 0
+
+  public var keysOnly: Bool = false
+
+  /// Fill in `Pair.end_ms`. It has no effect with `keys_only`.
+  public var withExpiry: Bool = false
+
+  /// The page ends with the pair that reaches this size. The default and the maximum are 1 MiB.
+  public var maxBytes: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Flotilla_V1_Pair: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -1336,7 +1412,7 @@ public nonisolated struct Flotilla_V1_ScanResult: Sendable {
 
   public var pairs: [Flotilla_V1_Pair] = []
 
-  /// More pairs follow after the last key.
+  /// More pairs may follow after the last key.
   public var more: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1488,235 +1564,308 @@ nonisolated extension Flotilla_V1_SessionResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{4}\u{c}on_behalf_of\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{3}scan_range\0\u{4}\u{b}on_behalf_of\0")
+
+  fileprivate class _StorageClass {
+    var _id: UInt64 = 0
+    var _session: Data = Data()
+    var _sessionEndMs: UInt64 = 0
+    var _sequence: UInt64 = 0
+    var _lowestUnanswered: UInt64 = 0
+    var _config: UInt64 = 0
+    var _cluster: UInt64 = 0
+    var _forward: Bool = false
+    var _followerRead: Bool = false
+    var _onBehalfOf: String = String()
+    var _op: Flotilla_V1_Request.OneOf_Op?
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _id = source._id
+      _session = source._session
+      _sessionEndMs = source._sessionEndMs
+      _sequence = source._sequence
+      _lowestUnanswered = source._lowestUnanswered
+      _config = source._config
+      _cluster = source._cluster
+      _forward = source._forward
+      _followerRead = source._followerRead
+      _onBehalfOf = source._onBehalfOf
+      _op = source._op
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
-      case 2: try { try decoder.decodeSingularBytesField(value: &self.session) }()
-      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.sessionEndMs) }()
-      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.sequence) }()
-      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.lowestUnanswered) }()
-      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.config) }()
-      case 7: try { try decoder.decodeSingularFixed64Field(value: &self.cluster) }()
-      case 8: try { try decoder.decodeSingularBoolField(value: &self.forward) }()
-      case 9: try { try decoder.decodeSingularBoolField(value: &self.followerRead) }()
-      case 10: try {
-        var v: Flotilla_V1_Get?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .get(let m) = current {v = m}
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._id) }()
+        case 2: try { try decoder.decodeSingularBytesField(value: &_storage._session) }()
+        case 3: try { try decoder.decodeSingularUInt64Field(value: &_storage._sessionEndMs) }()
+        case 4: try { try decoder.decodeSingularUInt64Field(value: &_storage._sequence) }()
+        case 5: try { try decoder.decodeSingularUInt64Field(value: &_storage._lowestUnanswered) }()
+        case 6: try { try decoder.decodeSingularUInt64Field(value: &_storage._config) }()
+        case 7: try { try decoder.decodeSingularFixed64Field(value: &_storage._cluster) }()
+        case 8: try { try decoder.decodeSingularBoolField(value: &_storage._forward) }()
+        case 9: try { try decoder.decodeSingularBoolField(value: &_storage._followerRead) }()
+        case 10: try {
+          var v: Flotilla_V1_Get?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .get(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .get(v)
+          }
+        }()
+        case 11: try {
+          var v: Flotilla_V1_Put?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .put(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .put(v)
+          }
+        }()
+        case 12: try {
+          var v: Flotilla_V1_Append?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .append(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .append(v)
+          }
+        }()
+        case 13: try {
+          var v: Flotilla_V1_Delete?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .delete(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .delete(v)
+          }
+        }()
+        case 14: try {
+          var v: Flotilla_V1_CompareAndSet?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .compareAndSet(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .compareAndSet(v)
+          }
+        }()
+        case 15: try {
+          var v: Flotilla_V1_Scan?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .scan(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .scan(v)
+          }
+        }()
+        case 16: try {
+          var v: Flotilla_V1_CloseSession?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .closeSession(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .closeSession(v)
+          }
+        }()
+        case 17: try {
+          var v: Flotilla_V1_ListSessions?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .listSessions(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .listSessions(v)
+          }
+        }()
+        case 18: try {
+          var v: Flotilla_V1_Transaction?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .transaction(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .transaction(v)
+          }
+        }()
+        case 19: try {
+          var v: Flotilla_V1_ScanRange?
+          var hadOneofValue = false
+          if let current = _storage._op {
+            hadOneofValue = true
+            if case .scanRange(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._op = .scanRange(v)
+          }
+        }()
+        case 30: try { try decoder.decodeSingularStringField(value: &_storage._onBehalfOf) }()
+        default: break
         }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .get(v)
-        }
-      }()
-      case 11: try {
-        var v: Flotilla_V1_Put?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .put(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .put(v)
-        }
-      }()
-      case 12: try {
-        var v: Flotilla_V1_Append?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .append(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .append(v)
-        }
-      }()
-      case 13: try {
-        var v: Flotilla_V1_Delete?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .delete(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .delete(v)
-        }
-      }()
-      case 14: try {
-        var v: Flotilla_V1_CompareAndSet?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .compareAndSet(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .compareAndSet(v)
-        }
-      }()
-      case 15: try {
-        var v: Flotilla_V1_Scan?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .scan(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .scan(v)
-        }
-      }()
-      case 16: try {
-        var v: Flotilla_V1_CloseSession?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .closeSession(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .closeSession(v)
-        }
-      }()
-      case 17: try {
-        var v: Flotilla_V1_ListSessions?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .listSessions(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .listSessions(v)
-        }
-      }()
-      case 18: try {
-        var v: Flotilla_V1_Transaction?
-        var hadOneofValue = false
-        if let current = self.op {
-          hadOneofValue = true
-          if case .transaction(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.op = .transaction(v)
-        }
-      }()
-      case 30: try { try decoder.decodeSingularStringField(value: &self.onBehalfOf) }()
-      default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.id != 0 {
-      try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
-    }
-    if !self.session.isEmpty {
-      try visitor.visitSingularBytesField(value: self.session, fieldNumber: 2)
-    }
-    if self.sessionEndMs != 0 {
-      try visitor.visitSingularUInt64Field(value: self.sessionEndMs, fieldNumber: 3)
-    }
-    if self.sequence != 0 {
-      try visitor.visitSingularUInt64Field(value: self.sequence, fieldNumber: 4)
-    }
-    if self.lowestUnanswered != 0 {
-      try visitor.visitSingularUInt64Field(value: self.lowestUnanswered, fieldNumber: 5)
-    }
-    if self.config != 0 {
-      try visitor.visitSingularUInt64Field(value: self.config, fieldNumber: 6)
-    }
-    if self.cluster != 0 {
-      try visitor.visitSingularFixed64Field(value: self.cluster, fieldNumber: 7)
-    }
-    if self.forward != false {
-      try visitor.visitSingularBoolField(value: self.forward, fieldNumber: 8)
-    }
-    if self.followerRead != false {
-      try visitor.visitSingularBoolField(value: self.followerRead, fieldNumber: 9)
-    }
-    switch self.op {
-    case .get?: try {
-      guard case .get(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
-    }()
-    case .put?: try {
-      guard case .put(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
-    }()
-    case .append?: try {
-      guard case .append(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
-    }()
-    case .delete?: try {
-      guard case .delete(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
-    }()
-    case .compareAndSet?: try {
-      guard case .compareAndSet(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
-    }()
-    case .scan?: try {
-      guard case .scan(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
-    }()
-    case .closeSession?: try {
-      guard case .closeSession(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
-    }()
-    case .listSessions?: try {
-      guard case .listSessions(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 17)
-    }()
-    case .transaction?: try {
-      guard case .transaction(let v)? = self.op else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
-    }()
-    case nil: break
-    }
-    if !self.onBehalfOf.isEmpty {
-      try visitor.visitSingularStringField(value: self.onBehalfOf, fieldNumber: 30)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if _storage._id != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._id, fieldNumber: 1)
+      }
+      if !_storage._session.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._session, fieldNumber: 2)
+      }
+      if _storage._sessionEndMs != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._sessionEndMs, fieldNumber: 3)
+      }
+      if _storage._sequence != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._sequence, fieldNumber: 4)
+      }
+      if _storage._lowestUnanswered != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._lowestUnanswered, fieldNumber: 5)
+      }
+      if _storage._config != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._config, fieldNumber: 6)
+      }
+      if _storage._cluster != 0 {
+        try visitor.visitSingularFixed64Field(value: _storage._cluster, fieldNumber: 7)
+      }
+      if _storage._forward != false {
+        try visitor.visitSingularBoolField(value: _storage._forward, fieldNumber: 8)
+      }
+      if _storage._followerRead != false {
+        try visitor.visitSingularBoolField(value: _storage._followerRead, fieldNumber: 9)
+      }
+      switch _storage._op {
+      case .get?: try {
+        guard case .get(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+      }()
+      case .put?: try {
+        guard case .put(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+      }()
+      case .append?: try {
+        guard case .append(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+      }()
+      case .delete?: try {
+        guard case .delete(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      }()
+      case .compareAndSet?: try {
+        guard case .compareAndSet(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+      }()
+      case .scan?: try {
+        guard case .scan(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
+      }()
+      case .closeSession?: try {
+        guard case .closeSession(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
+      }()
+      case .listSessions?: try {
+        guard case .listSessions(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 17)
+      }()
+      case .transaction?: try {
+        guard case .transaction(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 18)
+      }()
+      case .scanRange?: try {
+        guard case .scanRange(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
+      }()
+      case nil: break
+      }
+      if !_storage._onBehalfOf.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._onBehalfOf, fieldNumber: 30)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: Flotilla_V1_Request, rhs: Flotilla_V1_Request) -> Bool {
-    if lhs.id != rhs.id {return false}
-    if lhs.session != rhs.session {return false}
-    if lhs.sessionEndMs != rhs.sessionEndMs {return false}
-    if lhs.sequence != rhs.sequence {return false}
-    if lhs.lowestUnanswered != rhs.lowestUnanswered {return false}
-    if lhs.config != rhs.config {return false}
-    if lhs.cluster != rhs.cluster {return false}
-    if lhs.forward != rhs.forward {return false}
-    if lhs.followerRead != rhs.followerRead {return false}
-    if lhs.onBehalfOf != rhs.onBehalfOf {return false}
-    if lhs.op != rhs.op {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._id != rhs_storage._id {return false}
+        if _storage._session != rhs_storage._session {return false}
+        if _storage._sessionEndMs != rhs_storage._sessionEndMs {return false}
+        if _storage._sequence != rhs_storage._sequence {return false}
+        if _storage._lowestUnanswered != rhs_storage._lowestUnanswered {return false}
+        if _storage._config != rhs_storage._config {return false}
+        if _storage._cluster != rhs_storage._cluster {return false}
+        if _storage._forward != rhs_storage._forward {return false}
+        if _storage._followerRead != rhs_storage._followerRead {return false}
+        if _storage._onBehalfOf != rhs_storage._onBehalfOf {return false}
+        if _storage._op != rhs_storage._op {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2931,6 +3080,66 @@ nonisolated extension Flotilla_V1_Scan: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.limit != rhs.limit {return false}
     if lhs.keysOnly != rhs.keysOnly {return false}
     if lhs.withExpiry != rhs.withExpiry {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ScanRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ScanRange"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}shards\0\u{1}start\0\u{1}end\0\u{1}limit\0\u{3}keys_only\0\u{3}with_expiry\0\u{3}max_bytes\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedUInt32Field(value: &self.shards) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.start) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.end) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.limit) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.keysOnly) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.withExpiry) }()
+      case 7: try { try decoder.decodeSingularUInt32Field(value: &self.maxBytes) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.shards.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.shards, fieldNumber: 1)
+    }
+    if !self.start.isEmpty {
+      try visitor.visitSingularBytesField(value: self.start, fieldNumber: 2)
+    }
+    if !self.end.isEmpty {
+      try visitor.visitSingularBytesField(value: self.end, fieldNumber: 3)
+    }
+    if self.limit != 0 {
+      try visitor.visitSingularUInt32Field(value: self.limit, fieldNumber: 4)
+    }
+    if self.keysOnly != false {
+      try visitor.visitSingularBoolField(value: self.keysOnly, fieldNumber: 5)
+    }
+    if self.withExpiry != false {
+      try visitor.visitSingularBoolField(value: self.withExpiry, fieldNumber: 6)
+    }
+    if self.maxBytes != 0 {
+      try visitor.visitSingularUInt32Field(value: self.maxBytes, fieldNumber: 7)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ScanRange, rhs: Flotilla_V1_ScanRange) -> Bool {
+    if lhs.shards != rhs.shards {return false}
+    if lhs.start != rhs.start {return false}
+    if lhs.end != rhs.end {return false}
+    if lhs.limit != rhs.limit {return false}
+    if lhs.keysOnly != rhs.keysOnly {return false}
+    if lhs.withExpiry != rhs.withExpiry {return false}
+    if lhs.maxBytes != rhs.maxBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -30,6 +30,13 @@ extension KvRequest {
                 limit: Int(scan.limit), keysOnly: scan.keysOnly)
             page.withExpiry = scan.withExpiry
             operation = .scan(page)
+        case .scanRange(let range):
+            var page = KvScan(
+                shard: 0, start: range.start.array, end: range.end.array, limit: Int(range.limit),
+                keysOnly: range.keysOnly)
+            page.shards = range.shards.map { ShardID($0) }
+            (page.withExpiry, page.bytesMax) = (range.withExpiry, Int(range.maxBytes))
+            operation = .scan(page)
         case .closeSession(let close):
             operation = .closeSession(ShardID(close.shard), token: wire.session.array)
         case .listSessions(let list):
@@ -71,6 +78,7 @@ extension KvRequest {
                 wire.listSessions.afterEndMs = after.end
                 wire.listSessions.afterToken = Data(after.token)
             }
+        case .scan(let scan) where scan.shards != nil: wire.scanRange = scan.wireRange
         case .scan(let scan):
             wire.scan.shard = scan.shard.rawValue
             wire.scan.start = Data(scan.start)
@@ -99,6 +107,17 @@ extension KvRequest {
             wire.set(stamp)
         }
         return wire
+    }
+}
+
+extension KvScan {
+    var wireRange: Flotilla_V1_ScanRange {
+        var range = Flotilla_V1_ScanRange()
+        range.shards = shards?.map { $0.rawValue } ?? []
+        (range.start, range.end) = (Data(start), Data(end))
+        (range.limit, range.maxBytes) = (UInt32(clamping: limit), UInt32(clamping: bytesMax))
+        (range.keysOnly, range.withExpiry) = (keysOnly, withExpiry)
+        return range
     }
 }
 

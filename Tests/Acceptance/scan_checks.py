@@ -1,0 +1,47 @@
+"""Scans over all shards: `ScanRange` and the client that uses it."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from checks import check
+from harness import Cluster, require
+from rpc import Kv, kv_pb2
+
+
+def scan_through(node, **fields):
+    client, request, pairs = Kv(node.address), kv_pb2.Request(scan_range=fields), []
+    while True:
+        page = client.call(request, timeout=30).scan
+        require(len(page.pairs) <= fields.get("limit", 1000), f"a page has {len(page.pairs)} pairs")
+        pairs += [(pair.key.decode(), pair.value.decode()) for pair in page.pairs]
+        if not page.more:
+            return pairs
+        request.scan_range.start = page.pairs[-1].key + b"\0"
+
+
+@check(["mixed"])
+def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
+    # Together, the large values exceed gRPC's default message limit.
+    pairs = [(f"key{number:04}", "v" * 400_000 if number < 12 else str(number)) for number in range(1200)]
+    with Cluster(engine, controllers=1).up() as cluster, ThreadPoolExecutor() as pool:
+        cluster.put_many(pairs)
+        for node in cluster.nodes:
+            require(scan_through(node) == pairs, f"the scan through {node.address} differs")
+        require(list(cluster.contents().items()) == pairs, "kv scan differs")
+
+        def disturb():
+            for shard, gid in enumerate(cluster.query()["shards"][:4]):
+                cluster.move(shard, 201 - gid)
+            cluster.wait_settled()
+            cluster.leader(101).kill()
+            cluster.leader(101)
+
+        faults = pool.submit(disturb)
+        while not faults.done():
+            for node in cluster.nodes[:2]:
+                found = scan_through(node, start=b"key0100", end=b"key0400", limit=20)
+                require(found == pairs[100:400], f"{node.address} returned {len(found)} pairs")
+            keys = cluster.run("kv", "scan", "--keys-only", "--limit", "1100").decode().split()
+            require(keys == [key for key, _ in pairs[:1100]], "kv scan differs during the faults")
+        faults.result()
+        cluster.nodes[0].kill()
+        require(scan_through(cluster.nodes[1]) == pairs, "the scan differs without the controller")
