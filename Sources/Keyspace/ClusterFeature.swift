@@ -32,10 +32,12 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case groupScans
     /// An entry states how many bytes it may write, and apply refuses it beyond that.
     case writeAllowances
-    /// Large sorted sets have rank counts, and small collections leave their deleted rows behind.
+    /// Large sorted sets have rank counts, and small collections get a new ID after many deletes.
     case collectionMaintenance
     /// Several scripts in one log entry or forwarded request.
     case scriptBatches
+    /// One message wakes several blocked clients, whose attempts name them.
+    case wakeBatches
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -45,7 +47,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
             .v3
         case .groupScans: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
-        case .collectionMaintenance, .scriptBatches: .v4
+        case .collectionMaintenance, .scriptBatches, .wakeBatches: .v4
         }
     }
 
@@ -72,6 +74,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .writeAllowances: "a write allowance"
         case .collectionMaintenance: "counting ranks"
         case .scriptBatches: "a script batch"
+        case .wakeBatches: "waking several clients"
         }
     }
 }

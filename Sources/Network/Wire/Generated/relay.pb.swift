@@ -180,6 +180,9 @@ public nonisolated struct Flotilla_V1_RelayMessage: Sendable {
     /// 0 if the key is absent.
     public var version: UInt64 = 0
 
+    /// The clients that follow `id` in its queue. They try in one batch with it. Needs cluster version 4.
+    public var nextIds: [UInt64] = []
+
     public var unknownFields = SwiftProtobuf.UnknownStorage()
 
     public init() {}
@@ -514,7 +517,7 @@ nonisolated extension Flotilla_V1_RelayMessage.Wait: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_RelayMessage.Wake: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = Flotilla_V1_RelayMessage.protoMessageName + ".Wake"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}key\0\u{1}version\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}key\0\u{1}version\0\u{3}next_ids\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -525,6 +528,7 @@ nonisolated extension Flotilla_V1_RelayMessage.Wake: SwiftProtobuf.Message, Swif
       case 1: try { try decoder.decodeSingularFixed64Field(value: &self.id) }()
       case 2: try { try decoder.decodeSingularBytesField(value: &self.key) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.version) }()
+      case 4: try { try decoder.decodeRepeatedFixed64Field(value: &self.nextIds) }()
       default: break
       }
     }
@@ -540,6 +544,9 @@ nonisolated extension Flotilla_V1_RelayMessage.Wake: SwiftProtobuf.Message, Swif
     if self.version != 0 {
       try visitor.visitSingularUInt64Field(value: self.version, fieldNumber: 3)
     }
+    if !self.nextIds.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.nextIds, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -547,6 +554,7 @@ nonisolated extension Flotilla_V1_RelayMessage.Wake: SwiftProtobuf.Message, Swif
     if lhs.id != rhs.id {return false}
     if lhs.key != rhs.key {return false}
     if lhs.version != rhs.version {return false}
+    if lhs.nextIds != rhs.nextIds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
