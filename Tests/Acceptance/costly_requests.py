@@ -16,7 +16,8 @@ from redis_delivery_checks import disconnect, one_group
 from redis_mode_checks import equal, follower_of
 
 MEMBERS = 150_000
-COUNT = ("ZCOUNT", "z", 1, "+inf")
+# The scores differ, so it scans the whole set.
+COUNT = ("ZLEXCOUNT", "z", "(member0", "+")
 SPIN = "for i = 1, 2e7 do end "
 
 

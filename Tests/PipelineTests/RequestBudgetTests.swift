@@ -8,9 +8,9 @@ import Testing
 @Suite struct RequestBudgetTests {
     private let node: TestNode
     private let client: TestConnection
-    private let counts = Array(repeating: "ZCOUNT a -inf 0", count: 100).joined(separator: "|")
+    private let counts = Array(repeating: "ZLEXCOUNT a - (last", count: 100).joined(separator: "|")
 
-    /// One `ZCOUNT` costs more than half a batch.
+    /// The scores differ, so `ZLEXCOUNT` scans. One costs more than half a batch.
     init() throws {
         node = try TestNode()
         client = TestConnection(node)
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func aRunningReadStopsAtItsDeadline() throws {
-        let read = TypedCommand(try #require(CommandSpec.named("zcount")), ["a", "-inf", "0"].map(bytes))
+        let read = TypedCommand(try #require(CommandSpec.named("zlexcount")), ["a", "-", "(last"].map(bytes))
         let caller = Caller(origin: .unknown, deadline: node.nanoseconds + 5) { [node] in
             node.nanoseconds += 1
             return node.nanoseconds

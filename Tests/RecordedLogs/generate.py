@@ -67,18 +67,19 @@ def controller_log(version):
     return log
 
 
-def typed_steps():
-    def step(text):
-        name, *words = text.split()
-        return encode(words[0], 33, name, len(words), *words, 0, 7, 0)
+def typed(text):
+    name, *words = text.split()
+    return encode(words[0], 33, name, len(words), *words, 0, 7, 0)
 
+
+def typed_steps():
     commands = f"""hset h a 1 b 2, hincrbyfloat h a 0.5, rpush l {"x" * 1100} a b, lpop l, linsert l after a c,
         sadd s a b c d, spop s 2, zadd z -1 a 2 {"y" * 500} 3 c, zpopmin z, setbit bits 9 1, xadd x * a 1, xadd x * b 2,
         xgroup|create x g 0, xadd x 9999999 c 3, xclaim x g c 0 9999999 force, xtrim x maxlen 2,
         rpush long {"e " * 40}"""
     # Script effects without commands, and with a digest that does not match.
-    effects = [encode("h", 35, "\0", 0), encode("h", 35, "\0", 1, 1, step("hset h c 3"), "stale", 1, 0, 0)]
-    return [*map(step, commands.split(",")), *effects, encode("h", 32), encode("long", 2, 0)]
+    effects = [encode("h", 35, "\0", 0), encode("h", 35, "\0", 1, 1, typed("hset h c 3"), "stale", 1, 0, 0)]
+    return [*map(typed, commands.split(",")), *effects, encode("h", 32), encode("long", 2, 0)]
 
 
 def group_log(version):
@@ -173,6 +174,12 @@ def group_log(version):
         # Appends to the large value: within the allowance, over its total, over its row size, and within it again.
         for allowance in [(3000, 0), (3000, 0), (9000, 1, 1024), (9000, 1, 4096)]:
             log.append((20, 31, *allowance, 17, 1, origin, session(), 0, 0, 1, "large", 3, "y"))
+        # Rank counts with two levels that shrink again, and a set that is relocated.
+        members = " ".join(map(str, range(40)))
+        for text in ["zadd ranked " + " ".join(f"{n % 9} {n:x}" for n in range(4_500)), "zadd ranked 4 new 8 0",
+                     "zremrangebyrank ranked 1000 4000", f"sadd used kept {members}", f"srem used {members}",
+                     "sadd used new"]:
+            log.append((20, 17, 0, 0, 0, 1, typed(text)))
     return log + [(9,)] * 20
 
 

@@ -58,21 +58,47 @@ class Container {
     /// Removes all elements in constant time.
     final func clear() { (prefix, count, isChanged) = ([], 0, true) }
 
-    final func row(_ suffix: [UInt8]) throws -> [UInt8]? { prefix.isEmpty ? nil : try elements.get(prefix + suffix) }
+    /// Moves all rows to a new ID, unless they exceed `bytesMax`. Returns the bytes read.
+    final func relocate(bytesMax: Int) throws -> Int {
+        var rows: [(suffix: [UInt8], value: [UInt8])] = []
+        var bytes = 0
+        try visitRows(from: [], to: [0xff]) { suffix, value in
+            rows.append((Array(suffix), value))
+            bytes += suffix.count + value.count
+            return bytes <= bytesMax
+        }
+        guard bytes <= bytesMax else { return bytes }
+        for row in rows { try setRow(row.suffix, nil) }
+        elements.markEmpty(exchange(&prefix, with: []))
+        for row in rows { try setRow(row.suffix, row.value) }
+        return bytes
+    }
+
+    /// `prefix + suffix` with one allocation.
+    private func rowKey(_ suffix: [UInt8]) -> [UInt8] {
+        var key: [UInt8] = []
+        key.reserveCapacity(prefix.count + suffix.count)
+        key += prefix
+        key += suffix
+        return key
+    }
+
+    final func row(_ suffix: [UInt8]) throws -> [UInt8]? { prefix.isEmpty ? nil : try elements.get(rowKey(suffix)) }
 
     final func setRow(_ suffix: [UInt8], _ value: [UInt8]?) throws {
         try Self.checkElementSize(value?.count ?? 0)
         try beginWrite()
-        try elements.set(prefix + suffix, value)
+        try elements.set(rowKey(suffix), value)
     }
 
     /// Visits the rows with a suffix in `lower..<upper` until `body` returns false.
     final func visitRows(
-        from lower: [UInt8], to upper: [UInt8], reverse: Bool = false,
+        from lower: [UInt8], to upper: [UInt8], reverse: Bool = false, keysOnly: Bool = false,
         _ body: (_ suffix: ArraySlice<UInt8>, _ value: [UInt8]) throws -> Bool
     ) throws {
         guard !prefix.isEmpty, lower.lexicographicallyPrecedes(upper) else { return }
-        let next: RowScan = try elements.scan(from: prefix + lower, to: prefix + upper, reverse: reverse)
+        let next: RowScan = try elements.scan(
+            from: prefix + lower, to: prefix + upper, reverse: reverse, keysOnly: keysOnly)
         while let row = try next(), try body(row.key.dropFirst(prefix.count), row.value) {}
     }
 }

@@ -12,6 +12,44 @@ class MemberTable: Container {
     /// Cursors have 53 bits, so that Lua and JavaScript numbers hold them exactly.
     private static let cursorShift: UInt64 = 11
 
+    /// A larger collection is not relocated. Its tombstones are spread over more members.
+    private static let relocatedMax: (members: Int, bytes: Int) = (4_096, 256 << 10)
+
+    /// Rows deleted under the current ID. It starts below 0 after a costly relocation, which delays the next one.
+    private(set) var deletions: Int = 0
+    /// Rows that this command has inserted.
+    private var insertions: Int = 0
+
+    override func decodeFields(from reader: inout ByteReader) throws {
+        if !reader.isAtEnd { deletions = Int(Int32(bitPattern: try reader.fixed32())) }
+    }
+
+    override func encodeFields(to writer: inout ByteWriter) { if deletions != 0 { encodeDeletions(to: &writer) } }
+
+    final func encodeDeletions(to writer: inout ByteWriter) {
+        writer.fixed32(UInt32(bitPattern: Int32(clamping: deletions)))
+    }
+
+    final func countRows(inserted: Bool, deleted: Bool) {
+        guard elements.budget.maintainsCollections else { return }
+        (insertions, deletions) = (insertions + (inserted ? 1 : 0), deletions + (deleted ? 1 : 0))
+    }
+
+    /// Only a command that inserts starts maintenance, so a removal needs no more disk space for it.
+    override func prepareToSave() throws {
+        if insertions > 0, try needsMaintenance() { elements.dueForMaintenance[prefix, default: 0] += insertions }
+    }
+
+    /// Scans would mostly skip tombstones, since deleted members lie anywhere between the live ones.
+    private var needsRelocation: Bool { count <= Self.relocatedMax.members && deletions >= max(32, 4 * count) }
+
+    func needsMaintenance() throws -> Bool { needsRelocation }
+
+    /// - Parameter added: the members that the transaction has inserted.
+    func maintain(added: Int) throws {
+        if needsRelocation { deletions = -(try relocate(bytesMax: Self.relocatedMax.bytes)) / 256 }
+    }
+
     final func decode(_ row: [UInt8]) throws -> Entry {
         var reader: ByteReader = ByteReader(row, place: "collection member")
         let member: [UInt8] = try reader.blob()
@@ -20,14 +58,16 @@ class MemberTable: Container {
 
     final func payload(of member: [UInt8]) throws -> [UInt8]? {
         try elements.charge(member.count)
-        guard let entry = try row([Self.kind] + digest(member)).map(decode), entry.member == member else { return nil }
+        guard let entry = try row(KeyRows.key(Self.kind, digest(member))).map(decode), entry.member == member else {
+            return nil
+        }
         return entry.payload
     }
 
     /// Replaces a member's payload, where `nil` means absent. Returns the old one.
     @discardableResult
     final func update(_ member: [UInt8], _ change: ([UInt8]?) throws -> [UInt8]?) throws -> [UInt8]? {
-        let suffix: [UInt8] = [Self.kind] + digest(member)
+        let suffix: [UInt8] = KeyRows.key(Self.kind, digest(member))
         let old: Entry? = try row(suffix).map(decode)
         guard old == nil || old?.member == member else {
             throw CommandRefusal(message: "the member has the same 128-bit digest as another one; choose another name")
@@ -43,6 +83,7 @@ class MemberTable: Container {
                 return writer.bytes
             })
         count += (new == nil ? 0 : 1) - (old == nil ? 0 : 1)
+        countRows(inserted: old == nil, deleted: new == nil)
         return old?.payload
     }
 

@@ -8,10 +8,12 @@ final class ElementRows {
     private static let inlineCollectionsMax: Int = 64
 
     private let source: any RowSource
-    private let budget: RequestBudget
+    let budget: RequestBudget
     private var writes: RowMap<[UInt8]?> = RowMap()
     private var created: [[UInt8]] = []
     private var emptied: Set<[UInt8]> = []
+    /// The prefixes of the collections that `RowView` maintains at the end of the transaction, with their new members.
+    var dueForMaintenance: [[UInt8]: Int] = [:]
     /// All writes, and those since the last scan, which the next one must sort in.
     private var (writeCount, unsortedCount): (Int, Int) = (0, 0)
 
@@ -35,12 +37,12 @@ final class ElementRows {
         (writeCount, unsortedCount) = (writeCount + 1, unsortedCount + 1)
     }
 
-    func scan(from lower: [UInt8], to upper: [UInt8], reverse: Bool = false) throws -> RowScan {
+    func scan(from lower: [UInt8], to upper: [UInt8], reverse: Bool = false, keysOnly: Bool = false) throws -> RowScan {
         try charge(32 * RequestBudget.rowOverhead + writeCount * min(exchange(&unsortedCount, with: 0), 256) / 128)
-        let next: RowScan = try merged(from: lower, to: upper, reverse: reverse, keysOnly: false)
+        let next: RowScan = try merged(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
         return {
             guard let row = try next() else { return nil }
-            try self.charge(row.key.count + row.value.count)
+            try self.charge(row.key.count + (keysOnly ? 0 : row.value.count))
             return row
         }
     }

@@ -14,6 +14,10 @@ public enum KeyRows {
     @inlinable public static var lastCollection: UInt8 { 0x07 }
     /// Collection ID (8 bytes, big-endian), a suffix that depends on the type -> element.
     @inlinable public static var element: UInt8 { 0x08 }
+    /// User key -> nothing: a sorted set whose rank counts may be incomplete.
+    @inlinable public static var uncounted: UInt8 { 0x0a }
+    /// The only row of its kind: the row at which the search for uncounted sets continues, or nothing at its end.
+    @inlinable public static var rankSearch: UInt8 { 0x0b }
     /// User key -> record.
     @inlinable public static var user: UInt8 { 0x10 }
 

@@ -19,6 +19,8 @@ public final class RequestBudget {
 
     private let workMax: Int
     private let chargesMerges: Bool
+    let maintainsCollections: Bool
+    private var isMaintaining: Bool = false
     private let interruption: Interruption?
     private var interruptedAt: Int = 0
     /// Bytes of records that were loaded or written. They stay in memory.
@@ -29,15 +31,26 @@ public final class RequestBudget {
     private var memory: Int = 0
     /// Bytes of stored elements that scans have merged with the transaction's writes, which may hide them.
     private var merged: Int = 0
+    /// Bytes that `maintaining` has read or written.
+    private var maintenance: Int = 0
 
     init(isLogged: Bool, rules: ClusterVersion = .newest, interruption: Interruption? = nil) {
         chargesMerges = rules.supports(.requestBudgets)
+        maintainsCollections = rules.supports(.collectionMaintenance)
         workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
         self.interruption = interruption
     }
 
-    var cost: Int { recordBytes + work + merged }
+    var cost: Int { recordBytes + work + merged + maintenance }
     var isExceeded: Bool { work > workMax || merged > Self.readWorkMax || memory > Self.memoryMax }
+
+    /// Runs work that is proportional to earlier charges. It adds to the cost, but it never causes a refusal.
+    func maintaining(_ body: () throws -> Void) rethrows {
+        let before = work
+        isMaintaining = true
+        defer { (isMaintaining, maintenance, work) = (false, maintenance + work - before, before) }
+        try body()
+    }
 
     func charge(work bytes: Int) throws {
         work += bytes + Self.rowOverhead
@@ -46,12 +59,13 @@ public final class RequestBudget {
 
     /// Deleting a range reads it twice, so this charge does not count against the smaller limit of a write.
     func charge(merged bytes: Int) throws {
-        guard chargesMerges else { return }
+        guard chargesMerges, !isMaintaining else { return }
         merged += bytes
         try checkScan(merged, limit: Self.readWorkMax)
     }
 
     private func checkScan(_ bytes: Int, limit: Int) throws {
+        guard !isMaintaining else { return }
         guard bytes <= limit else {
             throw CommandRefusal(
                 message: "the command would scan more than the limit of \(limit) bytes; use a smaller range")
@@ -62,6 +76,7 @@ public final class RequestBudget {
     }
 
     func charge(memory bytes: Int) throws {
+        guard !isMaintaining else { return }
         memory += bytes + 2 * Self.rowOverhead
         guard memory > Self.memoryMax else { return }
         throw CommandRefusal(

@@ -80,12 +80,27 @@ public struct RowView {
 
     /// Discards the collections that no key refers to any more, and returns all changed element rows.
     mutating func finishElements() throws -> [(key: [UInt8], value: [UInt8]?)] {
+        if let elementRows, !elementRows.dueForMaintenance.isEmpty {
+            try budget.maintaining { try maintainCollections(elementRows) }
+        }
         var replaced: [[UInt8]] = []
         for key in keys where key.isChanged {
             if let prefix = key.storedElements, prefix != key.record?.elementPrefix { replaced.append(prefix) }
         }
         guard elementRows != nil || !replaced.isEmpty else { return [] }
         return try elements.finish(replaced: replaced) { [keys] in Set(keys.compactMap { $0.record?.elementPrefix }) }
+    }
+
+    /// Runs once per transaction, because a scan between its commands would sort the buffered writes again.
+    private mutating func maintainCollections(_ elements: ElementRows) throws {
+        for index in keys.indices where keys[index].isChanged {
+            guard let record = keys[index].record, let added = elements.dueForMaintenance[record.elementPrefix ?? []]
+            else { continue }
+            let type = record.type == .sortedSet ? SortedSetValue.self : MemberTable.self
+            let table = try type.init(keys[index].key, record, in: elements)
+            try table.maintain(added: added)
+            keys[index].record?.value = table.record?.value ?? record.value
+        }
     }
 
     /// All live keys with a prefix, in order.

@@ -60,6 +60,7 @@ final class ShardCheck {
                 key: UnsafeRawBufferPointer(rebasing: key[9...]), value: UnsafeRawBufferPointer(rebasing: key[1..<9]))
         case KeyRows.padding where key.count > 1: break
         case KeyRows.sample where key.count == 1, KeyRows.lastCollection where key.count == 1: break
+        case KeyRows.uncounted where key.count > 1, KeyRows.rankSearch where key.count == 1: break
         case KeyRows.element where key.count > 9: elements.addElement(key)
         case KeyRows.garbage where key.count > 9: elements.addGarbage(key)
         case ShardRows.result where key.count == 25: break

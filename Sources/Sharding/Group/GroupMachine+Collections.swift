@@ -8,7 +8,7 @@ internal import RaftLog
 extension GroupMachine {
     /// The rows and bytes that one log entry may still visit.
     struct RowBudget {
-        /// For the element rows that a `passTime` entry removes.
+        /// For the element rows that a `passTime` entry removes or counts.
         static let garbage: RowBudget = RowBudget(rows: 16_384, bytes: 16 << 20)
 
         var rows: Int
@@ -24,7 +24,13 @@ extension GroupMachine {
         let bytes = rows.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
         if bytes > RequestBudget.batchCostMax { context.reserve(rows: rows.count * 9 / 8, bytes: bytes * 9 / 8) }
         for row in rows {
-            if row.key.first == KeyRows.lastCollection { hasCollections[place.shard] = true }
+            if row.key.first == KeyRows.lastCollection {
+                // A shard without older collections needs no search for uncounted sets.
+                if version.supports(.collectionMaintenance), try context.get(place.family, row.key) == nil {
+                    try setRow(place.shard, place.family, [KeyRows.rankSearch], [], at: place.index, in: &context)
+                }
+                hasCollections[place.shard] = true
+            }
             try setRow(place.shard, place.family, row.key, row.value, at: place.index, in: &context)
         }
     }

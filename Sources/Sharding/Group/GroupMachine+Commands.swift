@@ -87,11 +87,14 @@ extension GroupMachine {
             of: key, accessed.record?.end, after: accessed.storedExpiry, of: shard, in: family, at: place.index,
             &context)
         try setKey(key, accessed.record, of: shard, in: family, at: place.index, &context)
+        if accessed.record?.needsRankCounts == true, version.supports(.collectionMaintenance) {
+            try scheduleCounting(of: key, shard, family, at: place.index, &context)
+        }
     }
 }
 
 /// A shard's rows during apply, including the writes of earlier entries in the write batch.
-private final class AppliedRows: RowSource {
+final class AppliedRows: RowSource {
     private let place: GroupMachine.Place
     private let context: ApplyContext
 
@@ -108,6 +111,15 @@ private final class AppliedRows: RowSource {
         throws(EngineError) -> Result<Execution, KeyRefusal>
     {
         try transaction.result(on: AppliedRows(place, context), version: place.version, isLogged: true, rules: rules)
+    }
+
+    @inline(never)
+    static func countRanks(
+        of record: inout KeyRecord, rowsLeft: inout Int, at place: GroupMachine.Place, _ context: ApplyContext
+    ) throws(EngineError) -> [(key: [UInt8], value: [UInt8]?)] {
+        do { return try record.countRanks(on: AppliedRows(place, context), rowsLeft: &rowsLeft) } catch {
+            throw error as? EngineError ?? .corruption(place: "the rank counts of a sorted set")
+        }
     }
 
     func row(_ key: [UInt8]) throws -> [UInt8]? { try context.get(place.family, key) }

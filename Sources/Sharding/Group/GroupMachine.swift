@@ -183,6 +183,7 @@ public struct GroupMachine: StateMachine {
                 try evictExpired(shard, now: now, at: entry.index, in: &context)
                 try removeEnded(shard, now: now, within: &expiry, at: entry.index, in: &context)
                 try removeGarbage(shard, within: &garbage, at: entry.index, &context)
+                try countRanks(shard, within: &garbage, at: entry.index, &context)
             }
             return .stepped
         case .closeSession(let shard, let token): return try closeSession(shard, token, at: entry.index, in: &context)
@@ -390,7 +391,7 @@ public struct GroupMachine: StateMachine {
         case .full(let count): return .failure(.busy("the session has \(count) unanswered writes in shard \(shard)"))
         case .admitted(let hasForgotten): isChanged = isChanged || hasForgotten
         }
-        if plant == .forgetsAnswersEarly { sessions.values[place].answers.removeAll { $0.sequence < stamp.sequence } }
+        if plant == .forgetsAnswersEarly { sessions.values[place].removeAnswers(below: stamp.sequence) }
         let lowest = sessions.values[place].lowest
         invariant(
             stamp.sequence >= lowest,
@@ -564,7 +565,7 @@ public struct GroupMachine: StateMachine {
         }
         try removeResults(of: row, known, shard, family, at: index, &context)
         row.isClosed = true
-        row.answers = []
+        row.removeAnswers()
         row.end = min(row.end, time(of: shard, in: context).addingClamped(SessionLimits.closedLifetime))
         sessions[key] = row
         dirtySessions[key] = index

@@ -6,7 +6,7 @@ public import RaftLog
 
 /// Reads a group's state from one engine snapshot: a shard's record and its data always belong together.
 public struct GroupReader {
-    private let layout: GroupLayout
+    let layout: GroupLayout
     let view: any ReadView
 
     public init(_ layout: GroupLayout, in view: any ReadView) {
@@ -408,6 +408,6 @@ public struct GroupReader {
         if let end = try firstSessionEnd(shard), end <= now { return true }
         guard let family = try family(shard) else { return false }
         if let end = try firstKeyEnd(in: family, after: 0), end <= now { return true }
-        return try hasGarbage(in: family)
+        return try hasGarbage(in: family) ? true : hasUncountedSets(in: family)
     }
 }

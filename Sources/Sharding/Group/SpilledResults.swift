@@ -15,7 +15,7 @@ extension SessionRow {
     /// Half of the row stays free, so that large results never make the session refuse writes.
     func keepsInline(_ outcome: CommandOutcome) -> Bool {
         let bytes: Int = outcome.answers.reduce(CommandOutcome.encodedHeaderBytesMax) { $0 + $1.encodedBytesMax }
-        return bytes <= SessionLimits.outcomeBytesMax && encoded.count + bytes <= SessionLimits.answerBytesMax / 2
+        return bytes <= SessionLimits.outcomeBytesMax && encodedBytes + bytes <= SessionLimits.answerBytesMax / 2
     }
 }
 

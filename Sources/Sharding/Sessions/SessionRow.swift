@@ -26,13 +26,16 @@ public enum SessionAnswer: Sendable, Equatable {
         guard case .transacted(let outcome) = self else { return self }
         let longest = min(room, SessionLimits.outcomeBytesMax)
         let isLong = outcome.answers.contains { $0.payloadBytes > SessionLimits.outcomeBytesMax }
-        if !isLong, outcome.answers.count < longest {
-            var writer = ByteWriter(reserving: longest)
-            encode(to: &writer)
-            if writer.bytes.count <= longest { return self }
-        }
+        if !isLong, outcome.answers.count < longest, encodedBytes <= longest { return self }
         // One that did nothing must not be taken for one that was carried out.
         return outcome.isCarriedOut ? .forgotten : .transacted(CommandOutcome([], time: 0, isCarriedOut: false))
+    }
+
+    fileprivate var encodedBytes: Int {
+        guard case .transacted(let outcome) = self else { return self == .spilled ? 1 : ByteWriter.bytes(encode).count }
+        var writer = ByteWriter(reserving: outcome.payloadBytes)
+        encode(to: &writer)
+        return writer.bytes.count
     }
 
     fileprivate func encode(to writer: inout ByteWriter) {
@@ -69,9 +72,10 @@ public struct SessionRow: Sendable, Equatable {
     /// Answers below this one are forgotten.
     public internal(set) var lowest: UInt64
     /// Ordered by sequence.
-    public internal(set) var answers: [(sequence: UInt64, reply: SessionAnswer)]
-    /// Some of them may be those of transactions.
-    private var hasLongAnswers = false
+    public private(set) var answers: [(sequence: UInt64, reply: SessionAnswer)]
+    /// The encoded size of all results. It is tracked only while some may be those of transactions.
+    private var resultBytes: Int?
+    private var hasLongAnswers: Bool { resultBytes != nil }
 
     package init(end: Milliseconds) {
         self.end = end
@@ -113,7 +117,8 @@ public struct SessionRow: Sendable, Equatable {
         if let answer = answer(to: stamp.sequence) { return .answered(answer) }
         guard stamp.sequence >= lowest else { return .forgotten }
         let (before, bound) = (lowest, min(stamp.lowestUnanswered, stamp.sequence))
-        if !isShort {
+        // Acknowledgements shrink the row, apart from two varints that may grow.
+        if !isShort, encodedBytes > SessionLimits.answerBytesMax * 3 / 4 {
             var row = self
             row.forget(below: bound)
             // The lowest always finds room: its answer is what lets the client acknowledge the others.
@@ -126,15 +131,16 @@ public struct SessionRow: Sendable, Equatable {
     package mutating func record(_ answer: SessionAnswer, for sequence: UInt64) {
         var reply = answer
         if answer.isLong {
-            reply = answer.remembered(in: SessionLimits.answerBytesMax - encoded.count)
-            hasLongAnswers = true
+            reply = answer.remembered(in: SessionLimits.answerBytesMax - encodedBytes)
+            resultBytes = resultBytes ?? measureResults(answers.indices)
         }
+        resultBytes? += reply.encodedBytes
         let position = answers.lastIndex { $0.sequence < sequence }.map { $0 + 1 } ?? 0
         answers.insert((sequence, reply), at: position)
     }
 
     /// Whether one more answer finds room, however long it is: the row is written anew with each batch that touches it.
-    package var hasRoom: Bool { isShort || encoded.count + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax }
+    package var hasRoom: Bool { isShort || encodedBytes + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax }
 
     /// Most rows are so short that they needn't be measured.
     private var isShort: Bool {
@@ -144,13 +150,30 @@ public struct SessionRow: Sendable, Equatable {
     package mutating func forget(below lowestUnanswered: UInt64) {
         guard lowestUnanswered > lowest else { return }
         lowest = lowestUnanswered
-        let keep = answers.firstIndex { $0.sequence >= lowestUnanswered } ?? answers.count
-        if keep > 0 { answers.removeFirst(keep) }
-        if answers.isEmpty { hasLongAnswers = false }
+        removeAnswers(below: lowestUnanswered)
+    }
+
+    /// Without a bound, it removes all.
+    mutating func removeAnswers(below bound: UInt64? = nil) {
+        let count = bound.flatMap { bound in answers.firstIndex { $0.sequence >= bound } } ?? answers.count
+        resultBytes = count == answers.count ? nil : resultBytes.map { $0 - measureResults(0..<count) }
+        if count > 0 { answers.removeFirst(count) }
+    }
+
+    private func measureResults(_ range: Range<Int>) -> Int { range.reduce(0) { $0 + answers[$1].reply.encodedBytes } }
+
+    /// Equal to `encoded.count`.
+    package var encodedBytes: Int {
+        func length(_ varint: UInt64) -> Int { (70 - (varint | 1).leadingZeroBitCount) / 7 }
+        var bytes = 1 + length(end) + length(lowest) + length(UInt64(answers.count))
+        for index in answers.indices {
+            bytes += length(answers[index].sequence - (index == 0 ? 0 : answers[index - 1].sequence))
+        }
+        return bytes + (resultBytes ?? measureResults(answers.indices))
     }
 
     package var encoded: [UInt8] {
-        var writer = ByteWriter(reserving: 24 + answers.count * 4)
+        var writer = ByteWriter(reserving: 24 + answers.count * 4 + (resultBytes ?? 0))
         encode(to: &writer)
         return writer.bytes
     }
@@ -179,10 +202,9 @@ public struct SessionRow: Sendable, Equatable {
         var sequence: UInt64 = 0
         for _ in 0..<(try reader.count()) {
             sequence &+= try reader.varint()
-            let reply = try SessionAnswer(from: &reader)
-            if reply.isLong { hasLongAnswers = true }
-            answers.append((sequence, reply))
+            answers.append((sequence, try SessionAnswer(from: &reader)))
         }
+        if answers.contains(where: { $0.reply.isLong }) { resultBytes = measureResults(answers.indices) }
         try reader.finish()
     }
 }

@@ -71,13 +71,8 @@ enum SortedSetCommands {
     private static func rank(_ call: Call, reverse: Bool) throws -> Reply {
         let (set, member): (SortedSetValue, [UInt8]) = (try call.open(), try call.next())
         guard let score = try set.score(of: member) else { return .null }
-        let fromEnd: Bool = set.isNearEnd(score)
-        var distance: Int = -1
-        try set.visitSorted(reverse: fromEnd) { entry in
-            distance += 1
-            return entry.member != member
-        }
-        return .integer(fromEnd == reverse ? distance : set.count - 1 - distance)
+        let rank = try set.rank(of: ScoredMember(member: member, score: score))
+        return .integer(reverse ? set.count - 1 - rank : rank)
     }
 
     /// The options end at the first score.

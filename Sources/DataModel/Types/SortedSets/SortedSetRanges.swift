@@ -156,8 +156,25 @@ private struct Query {
         }
     }
 
+    /// The ascending ranks of a range of scores or names, or `nil` if only a scan can find them.
+    private func countedRanks() throws -> Range<Int>? {
+        let ends: [Int?]
+        switch bounds {
+        case .ranks: return nil
+        case .scores(let lower, let upper): ends = try [lower, upper].map(set.countedRows)
+        case .names(let lower, let upper):
+            guard let score = set.commonScore, !set.ranks.isEmpty else { return nil }
+            ends = try [lower, upper].map { name in
+                if let name { try set.countedRank(of: ScoredMember(member: name, score: score)) } else { set.count }
+            }
+        }
+        guard let start = ends[0], let end = ends[1] else { return nil }
+        return start..<max(start, end)
+    }
+
     func count() throws -> Reply {
         guard !coversAll else { return .integer(set.count) }
+        if let ranks = try countedRanks() { return .integer(ranks.count) }
         var count: Int = 0
         try visit { _ in
             count += 1
@@ -171,6 +188,12 @@ private struct Query {
             return try set.load(ranks: indexRange(start, stop, count: set.count), reverse: reverse)
         }
         guard offset >= 0, limit != 0 else { return [] }
+        if offset > RankTree.bucketRowsMax, let ranks = try countedRanks() {
+            let ordered = reverse ? set.count - ranks.upperBound..<set.count - ranks.lowerBound : ranks
+            let page = ordered.dropFirst(min(offset, ranks.count)).prefix(
+                limit < 0 ? ranks.count : min(limit, ranks.count))
+            return try set.load(ranks: page, reverse: reverse)
+        }
         var (found, skipped): ([ScoredMember], Int) = ([], offset)
         try visit { entry in
             skipped -= 1

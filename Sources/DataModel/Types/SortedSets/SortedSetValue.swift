@@ -34,24 +34,48 @@ final class SortedSetValue: MemberTable {
 
     static let indexStart: [UInt8] = [UInt8(ascii: "s")]
     static let indexEnd: [UInt8] = [UInt8(ascii: "s") + 1]
-    private static let inlineBytes: Int = 448
+    static let inlineBytes: Int = 448
     private static let boundBytes: Int = 25
 
     /// Prefixes of the first and the last index key. They keep scans away from the tombstones of popped members.
     private var lowest: [UInt8] = []
     private var highest: [UInt8] = []
     private var (hasLostLowest, hasLostHighest): (Bool, Bool) = (false, false)
+    var ranks: RankTree = RankTree()
 
     override func decodeFields(from reader: inout ByteReader) throws {
         (lowest, highest) = (try reader.blob(), try reader.blob())
+        try super.decodeFields(from: &reader)
+        if !reader.isAtEnd { ranks = try RankTree(from: &reader) }
+    }
+
+    /// Decodes only the last field of a record.
+    static func ranks(in record: KeyRecord) throws -> RankTree {
+        var reader = ByteReader(record.value.dropFirst(8), place: "collection metadata")
+        _ = try (reader.varint(), reader.blobPlace(), reader.blobPlace(), reader.isAtEnd ? 0 : reader.fixed32())
+        return reader.isAtEnd ? RankTree() : try RankTree(from: &reader)
     }
 
     override func encodeFields(to writer: inout ByteWriter) {
         writer.blob(lowest)
         writer.blob(highest)
+        guard !ranks.isEmpty else { return super.encodeFields(to: &writer) }
+        encodeDeletions(to: &writer)
+        ranks.encode(to: &writer)
+    }
+
+    override func needsMaintenance() throws -> Bool {
+        try super.needsMaintenance() || ranks.hasOversizedBucket(members: count)
+    }
+
+    override func maintain(added: Int) throws {
+        try super.maintain(added: added)
+        var rowsLeft = RankTree.bucketRowsMax + 4 * added
+        if try ranks.hasOversizedBucket(members: count) { try ranks.split(in: self, rowsLeft: &rowsLeft) }
     }
 
     override func prepareToSave() throws {
+        try super.prepareToSave()
         for reverse in [false, true] where exists && (reverse ? hasLostHighest : hasLostLowest) {
             try visitIndex(from: Self.indexStart, to: Self.indexEnd, reverse: reverse) { key, _ in
                 if reverse {
@@ -85,16 +109,19 @@ final class SortedSetValue: MemberTable {
             return new?.sortable
         }
         guard old != new else { return (old, new) }
+        if old != nil, new != nil { countRows(inserted: true, deleted: true) }
         let tail: [UInt8] = member.count > Self.inlineBytes ? digest(member) : []
         if let old {
             let key: [UInt8] = Self.indexPrefix(old, member) + tail
             try setRow(key, nil)
+            try ranks.add(-1, at: key, in: self)
             hasLostLowest = hasLostLowest || key.starts(with: lowest)
             hasLostHighest = hasLostHighest || key.starts(with: highest)
         }
         if let new {
             let key: [UInt8] = Self.indexPrefix(new, member) + tail
             try setRow(key, Array(member.dropFirst(Self.inlineBytes)))
+            try ranks.add(1, at: key, in: self)
             if count == 1 || key.lexicographicallyPrecedes(lowest) { lowest = Array(key.prefix(Self.boundBytes)) }
             if count == 1 || highest.lexicographicallyPrecedes(key) { highest = Array(key.prefix(Self.boundBytes)) }
         }
@@ -149,14 +176,15 @@ final class SortedSetValue: MemberTable {
 
     private var upperBound: [UInt8] { successor(ofPrefix: highest) ?? Self.indexEnd }
 
-    private func visitIndex(
-        from lower: [UInt8], to upper: [UInt8], reverse: Bool, _ body: (ArraySlice<UInt8>, [UInt8]) throws -> Bool
+    func visitIndex(
+        from lower: [UInt8], to upper: [UInt8], reverse: Bool = false, keysOnly: Bool = false,
+        _ body: (ArraySlice<UInt8>, [UInt8]) throws -> Bool
     ) throws {
         let end: [UInt8] = upperBound
         try visitRows(
             from: lower.lexicographicallyPrecedes(lowest) ? lowest : lower,
             to: upper.lexicographicallyPrecedes(end) ? upper : end,
-            reverse: reverse, body)
+            reverse: reverse, keysOnly: keysOnly, body)
     }
 
     /// Visits members in the order of scores and names until `body` returns false.
@@ -182,22 +210,6 @@ final class SortedSetValue: MemberTable {
             return true
         }
         _ = try flush()
-    }
-
-    /// Loads a range of ranks, scanning from the nearer end.
-    func load(ranks: Range<Int>, reverse: Bool) throws -> [ScoredMember] {
-        guard !ranks.isEmpty else { return [] }
-        let isMirrored: Bool = count - ranks.upperBound < ranks.lowerBound
-        var skipped: Int = isMirrored ? count - ranks.upperBound : ranks.lowerBound
-        var found: [ScoredMember] = []
-        try visitSorted(reverse: reverse != isMirrored) { entry in
-            skipped -= 1
-            guard skipped < 0 else { return true }
-            try elements.retain(entry.member.count)
-            found.append(entry)
-            return found.count < ranks.count
-        }
-        return isMirrored ? found.reversed() : found
     }
 
     func pop(_ wanted: Int, lowest: Bool) throws -> [ScoredMember] {
