@@ -58,11 +58,11 @@ public struct CommandBatch: Sendable, Equatable {
         var stepsLeft: Int = Self.commandsMax - first.commands.count
         for _ in 0..<restCount {
             let transaction: Transaction = try Transaction(from: &reader, stepsMax: stepsLeft)
-            guard transaction.isBatchable else { throw CodingError("command batch") }
+            guard transaction.isBatchable(after: first) else { throw CodingError("command batch") }
             stepsLeft -= transaction.commands.count
             rest.append(transaction)
         }
-        guard first.isBatchable, first.isRead == isRead, payloadBytes <= Self.payloadBytesMax else {
+        guard first.isBatchable(after: first), first.isRead == isRead, payloadBytes <= Self.payloadBytesMax else {
             throw CodingError("command batch")
         }
     }

@@ -57,6 +57,15 @@ package final class AnswerGate: Sendable {
         return place
     }
 
+    /// Enters only if that needs no wait.
+    func tryEnter() -> Bool {
+        state.withLock { state in
+            guard state.free > 0, state.waiting.isEmpty else { return false }
+            state.free -= 1
+            return true
+        }
+    }
+
     package func leave() {
         let opens = state.withLock { state in
             state.free += 1

@@ -52,6 +52,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var reservedBytes: Int = 0
     /// It may wait for the next disk measurement, because no later write of its client can overtake it.
     @exclusivity(unchecked) var waitsForSpace: Bool = false
+    /// It has entered `RequestPipeline.largeResults`, and leaves once it is applied.
+    @exclusivity(unchecked) var holdsResultPlace: Bool = false
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 

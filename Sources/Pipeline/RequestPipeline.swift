@@ -121,7 +121,7 @@ package final class RequestPipeline: Sendable {
     private func start(_ operation: Request.Operation, _ forwards: Bool, _ sink: CallbackSink) {
         var submission = newSubmission()
         let request = Request(operation, forwards: forwards, id: 0, sink: sink)
-        request.isClientPop = request.single?.pop != nil
+        request.isClientPop = request.batch?.hasPop == true
         process(request, in: &submission)
         submit(&submission)
     }

@@ -12,7 +12,9 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     var (isHalfFull, isFull, chargedBytes) = (false, false, 0)
     var resetsOnProbe = false
     var isWritable = true
-    var publications = 0
+    /// The payloads of each batch.
+    var published: [[String]] = []
+    var publications: Int { published.joined().count }
     private let node: TestNode
     private var isOpen = true
 
@@ -83,13 +85,13 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     }
 
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
-        if case .query(.publish) = task {
-            publications += 1
-            node.tasks.append { mailbox.finish(number, .integer(0), bytes: 0, isLast: false) }
-            return nil
-        }
         guard case .refuse(let error, _) = task else { return .ok }
         return .error(error.code == .failedPrecondition ? error.message : "\(error.code)")
+    }
+
+    func publish(_ commands: [PendingPublication], done: @escaping @Sendable ([RESPValue]) -> Void) {
+        published.append(commands.flatMap(\.messages).map { String(decoding: $0.payload, as: UTF8.self) })
+        node.tasks.append { done(commands.map { $0.reply ?? .integer(0) }) }
     }
 
     func setTimer(milliseconds: UInt64?, _ fire: @escaping @Sendable () -> Void) {

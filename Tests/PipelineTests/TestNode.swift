@@ -39,6 +39,9 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     var commitMilliseconds: UInt64 = 0
     var forwarded: [(request: ForwardedRequest, done: (KvResponse.Result) -> Void)] = []
     var sent: [(message: WaitMessage, node: String)] = []
+    var wakeTimeouts: [() -> Void] = []
+    /// The number of entries in each Raft round.
+    private(set) var commits: [Int] = []
     var tasks: [() throws -> Void] = []
     private(set) lazy var pipeline = RequestPipeline(self, group: self, forwardsByDefault: false)
 
@@ -177,6 +180,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func propose(
         _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void
     ) {
+        if !entries.isEmpty { commits.append(entries.count) }
         for (index, entry) in entries.enumerated() {
             tasks.append { [self] in
                 if let error = isLeader ? proposalError : notLeader() { return done(index, .failure(error)) }
@@ -193,6 +197,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     }
 
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
+        if milliseconds == WaitCoordinator.roundMillisecondsMax { return wakeTimeouts.append(body) }
         tasks += [{ self.advance(milliseconds: milliseconds) }, body]
     }
 

@@ -1,3 +1,4 @@
+import FlotillaDataModel
 import FlotillaPipeline
 import FlotillaRESP
 import Keyspace
@@ -23,6 +24,46 @@ import Testing
         let clients = try [9, 3, 6].map { try blocked(id: $0) }
         try TestConnection(node).run("RPUSH a x y")
         #expect(clients.map(\.replies) == [["a x"], ["a y"], []] && waits.blockedCount == 1)
+    }
+
+    @Test(arguments: [
+        ("BLPOP a 0", "RPUSH a @"), ("BZPOPMIN a 0", "ZADD a @ @"), ("BLMOVE a {a}b LEFT LEFT 0", "RPUSH a @"),
+        ("XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS b >", "XADD b * f @"),
+    ]) func asManyClientsAsElementsShareOneEntry(pop: String, push: String) throws {
+        try TestConnection(node).run("XGROUP CREATE b g 0 MKSTREAM")
+        let clients = try (0..<100).map { try blocked(pop, id: 200 - $0) }
+        let entries = node.logged.count
+        try TestConnection(node).run((0..<80).map { push.replacing("@", with: "\($0)") }.joined(separator: "|"))
+        #expect(clients.prefix(80).map { $0.replies.first?.split(separator: " ").last } == (0..<80).map { "\($0)" })
+        #expect(node.logged[entries...].map(\.count) == [80, 80] && waits.blockedCount == 20)
+    }
+
+    @Test(arguments: ["tries", "leaves", "dies"]) func aClientOfAnotherNodeKeepsItsPlace(fate: String) throws {
+        let first = try blocked()
+        waits.receive(.wait(BlockedClient(id: 1, keys: [bytes("a")], queue: []), waited: 0), from: "other")
+        let last = try blocked(id: 3)
+        try TestConnection(node).run("RPUSH a x y z")
+        #expect(first.replies == [] && last.replies == [])
+        switch fate {
+        case "tries":
+            let pop = TypedCommand(try #require(CommandSpec.named("blpop")), ["a", "0"].map(bytes)).naming(client: 1)
+            node.pipeline.execute(CommandBatch(Transaction([pop])), for: Caller(origin: .unknown), forwards: true) {
+                _ in
+            }
+        case "leaves": waits.receive(.cancelWait(1), from: "other")
+        default: for timeout in node.wakeTimeouts { timeout() }
+        }
+        #expect(try first.run() == ["a x"] && last.run() == [fate == "tries" ? "a z" : "a y"])
+        #expect(node.commits.last == (fate == "tries" ? 3 : 2))
+    }
+
+    @Test func aClientThatVanishesDuringABatchPassesItsElementOn() throws {
+        let clients = try (2...5).map { try blocked(id: $0) }
+        TestConnection(node).send("RPUSH a x y z")
+        for _ in 0..<9 where node.forwarded.isEmpty { try node.step() }
+        clients[0].close()
+        try node.settle()
+        #expect(clients.map(\.replies) == [[], ["a y"], ["a z"], ["a x"]])
     }
 
     @Test func waitingWritesNoEntries() throws {

@@ -8,7 +8,11 @@ import Testing
         _ = queues.register(BlockedClient(id: id, keys: keys, queue: queue), of: "node", waited: waited, now: now)
     }
 
-    private func next(exists: Bool = true) -> [UInt64] { queues.next(on: [1], exists: exists).map(\.id) }
+    private func next(exists: Bool = true) -> [UInt64] {
+        queues.lengths(on: [1], exists: exists).flatMap { queue, length in
+            queues.wake(queue == nil ? length : 1, in: queue, on: [1], version: 1).runs.flatMap(\.ids)
+        }
+    }
     private func remove(_ id: UInt64) -> [[UInt8]] { queues.remove(id) }
 
     @Test func theLongestWaitingClientIsNextWhateverTheOrderOfRegistration() {

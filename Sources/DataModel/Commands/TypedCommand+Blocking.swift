@@ -23,8 +23,43 @@ extension TypedCommand {
         }
     }
 
+    /// Marks an attempt with its blocked client. No blocking command is random, so the seed is free to hold the ID.
+    package func naming(client: UInt64) -> TypedCommand {
+        TypedCommand(spec, arguments, keyPrefixLength: keyPrefixLength, seed: client, time: time)
+    }
+
     /// The group that an `XREADGROUP` reads for.
     public var consumerGroup: [UInt8]? {
         spec.timeout == .blockOption ? (try? StreamRead(arguments))?.member?.group : nil
+    }
+}
+
+extension Transaction {
+    /// Set if it is the attempt of a woken client.
+    package var wokenAttempt: (client: UInt64, command: TypedCommand)? {
+        guard traits.contains(.consumes), commands.count == 1, let command = commands[0] as? TypedCommand,
+            command.spec.mayBlock, command.seed != 0
+        else { return nil }
+        return (command.seed, command)
+    }
+}
+
+extension KeyRecord {
+    /// The elements that blocked clients could take, up to `limit`.
+    ///
+    /// - Parameter group: for a stream, the consumer group.
+    package func availableElements(for group: [UInt8], limit: Int, in source: @autoclosure () throws -> any RowSource)
+        throws -> Int
+    {
+        guard type == .stream else { return min(elementCount ?? 0, limit) }
+        let budget = RequestBudget(isLogged: false)
+        let stream = try StreamValue([], self, in: ElementRows(try source(), budget))
+        guard let start = try StreamGroup.find(group, in: stream)?.lastDelivered.next else { return 0 }
+        var count = 0
+        try stream.visit(from: start) { _, _ in
+            count += 1
+            return count < limit && budget.cost < RequestBudget.batchCostMax
+        }
+        return count
     }
 }

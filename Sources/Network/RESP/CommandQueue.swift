@@ -11,8 +11,10 @@ package struct CommandQueue: Sendable {
         let map: ShardMap?
         let ledGroup: GroupID?
         let logsBatches: Bool
+        let batchesScripts: Bool
 
-        package init(map: ShardMap?, ledGroup: GroupID?, logsBatches: Bool) {
+        package init(map: ShardMap?, ledGroup: GroupID?, logsBatches: Bool, batchesScripts: Bool = false) {
+            self.batchesScripts = batchesScripts
             (self.map, self.ledGroup, self.logsBatches) = (map, ledGroup, logsBatches)
         }
 
@@ -39,7 +41,7 @@ package struct CommandQueue: Sendable {
         let transaction: Transaction
         let session: SessionStamp?
 
-        var isBatchable: Bool { session == nil && transaction.isBatchable }
+        func isBatchable(after first: Transaction) -> Bool { session == nil && transaction.isBatchable(after: first) }
     }
 
     private static let windowMin: Int = 16
@@ -64,6 +66,7 @@ package struct CommandQueue: Sendable {
 
     package var count: Int { entries.count }
     package var canStartRound: Bool { results.isEmpty && !entries.isEmpty }
+    package var startsWithScript: Bool { entries.first?.transaction.traits.contains(.script) ?? false }
 
     package mutating func append(_ transaction: Transaction, session: SessionStamp?, number: Int) {
         entries.append(Entry(number: number, transaction: transaction, session: session))
@@ -90,7 +93,8 @@ package struct CommandQueue: Sendable {
     /// - Parameter submit: gets each request with its index. It returns false if a later request could overtake this one.
     package mutating func startRound(in topology: Topology, submit: (Int, Request) -> Bool) {
         let head: Entry = entries[0]
-        let isBatch: Bool = head.transaction.isRead || head.isBatchable && topology.logsBatches
+        let isBatchable = (!startsWithScript || topology.batchesScripts) && head.isBatchable(after: head.transaction)
+        let isBatch: Bool = head.transaction.isRead || isBatchable && topology.logsBatches
         let concurrent: Int = exchange(&retriesAlone, with: false) || isBatch ? 1 : concurrentWrites(in: topology)
         if concurrent > 1 {
             batchCount = 0
@@ -101,7 +105,7 @@ package struct CommandQueue: Sendable {
                 guard submit(results.count - 1, request) else { break }
             }
         } else {
-            batchCount = isBatch && head.isBatchable ? batchLength(in: topology) : 1
+            batchCount = isBatch && isBatchable ? batchLength(in: topology) : 1
             results.append(nil)
             let batch: CommandBatch = CommandBatch(
                 head.transaction, rest: entries[1..<batchCount].map { $0.transaction })
@@ -120,7 +124,8 @@ package struct CommandQueue: Sendable {
             let entry: Entry = entries[index]
             bytes += entry.transaction.payloadBytes
             commands += entry.transaction.commands.count
-            guard entry.isBatchable, bytes <= CommandBatch.payloadBytesMax, commands <= CommandBatch.commandsMax,
+            guard entry.isBatchable(after: head), bytes <= CommandBatch.payloadBytesMax,
+                commands <= CommandBatch.commandsMax,
                 hasOneGroup || topology.owner(entry.transaction.slot) == owner
             else { break }
             // Reads between writes go through the log. Those after the last write need not.
@@ -182,7 +187,10 @@ package struct CommandQueue: Sendable {
             }
         case .failure(let error):
             // Trying the others one by one would repeat the wait for a leader or a migration for each of them.
-            let affectsAll: Bool = error.code == .outcomeUnknown || error.code.isTransient && error.code != .wrongGroup
+            let affectsAll: Bool =
+                error.code == .outcomeUnknown
+                || error.code.isTransient && error.code != .wrongGroup
+                    && error.message != CommandRefusal.scriptConflict.message
             completions += entries[..<(affectsAll ? batchCount : 1)].map { Self.fail($0, error) }
         }
         window = min(

@@ -18,8 +18,18 @@ package struct WaitQueues: Sendable {
         let node: String
         let since: Int64
         var leaseEnd: UInt64
+        /// The key versions that it was last woken for.
+        var versions: [[UInt8]: UInt64] = [:]
     }
 
+    /// Consecutive clients of one queue on one node.
+    package struct Run: Sendable {
+        package let node: String
+        package var ids: [UInt64]
+    }
+
+    /// Each run becomes a request, and the pipeline admits only so many pops at once.
+    private static let runsMax: Int = 64
     /// Limits how long the clients of a dead node delay others.
     package static let leaseMilliseconds: UInt64 = 3_000
     private static let bytesMax: Int = 64 << 20
@@ -76,13 +86,29 @@ package struct WaitQueues: Sendable {
         for id in entries.filter({ $0.value.leaseEnd <= now }).keys { _ = remove(id) }
     }
 
-    /// The first client of each queue, and all that only read. A missing key matters only to consumer groups.
-    package func next(on key: [UInt8], exists: Bool) -> [(id: UInt64, node: String)] {
-        var ids: [UInt64] = []
-        for (queue, members) in queues[key] ?? [:] where exists || queue?.isEmpty == false {
-            ids += members.prefix(queue == nil ? members.count : 1)
+    /// The key's queues and their lengths, in a fixed order. A missing key matters only to consumer groups.
+    package func lengths(on key: [UInt8], exists: Bool) -> [(queue: [UInt8]?, length: Int)] {
+        (queues[key] ?? [:]).filter { exists || $0.key?.isEmpty == false }.sorted { $0.value[0] < $1.value[0] }
+            .map { ($0.key, $0.value.count) }
+    }
+
+    /// Selects the first clients of a queue. Each client that only reads is a run of its own.
+    ///
+    /// - Returns: `new` lists those that have not been woken for this version.
+    package mutating func wake(_ count: Int, in queue: [UInt8]?, on key: [UInt8], version: UInt64) -> (
+        runs: [Run], new: [UInt64]
+    ) {
+        var (runs, new): ([Run], [UInt64]) = ([], [])
+        for id in queues[key]?[queue]?.prefix(count) ?? [] {
+            guard let node = entries[id]?.node else { continue }
+            if queue == nil || runs.last?.node != node {
+                guard queue == nil || runs.count < Self.runsMax else { break }
+                runs.append(Run(node: node, ids: []))
+            }
+            runs[runs.count - 1].ids.append(id)
+            if entries[id]?.versions.updateValue(version, forKey: key) != version { new.append(id) }
         }
-        return ids.sorted().compactMap { id in entries[id].map { (id, $0.node) } }
+        return (runs, new)
     }
 
     private static func bytes(of client: BlockedClient) -> Int {

@@ -14,15 +14,18 @@ extension CommandScheduler {
         let post: @Sendable (BlockingCall.Event) -> Void = { mailbox.add(.blocking(client.id, $0)) }
         blocked?.call = call
         switch step {
-        case .wait: break
+        case .wait: waits.skip(client.id)
         case .pause(let milliseconds): delegate?.setTimer(milliseconds: milliseconds) { post(.timer) }
         case .attempt(let isFirst):
             // A forwarded attempt has a session, so it survives a lost response. In cluster mode, only the first attempt
             // is redirected.
             if client.queue != nil { noteConsumption() }
-            let attempt = Transaction([call.command])
-            let forwards = isFirst ? isProxy || pipeline.leads(attempt) : pipeline.routes.map != nil
-            pipeline.execute(CommandBatch(attempt), for: caller, forwards: forwards) { post(.attempted($0)) }
+            let transaction = Transaction([isFirst ? call.command : call.command.naming(client: client.id)])
+            let forwards = isFirst ? isProxy || pipeline.leads(transaction) : pipeline.routes.map != nil
+            let attempt = BlockingAttempt(
+                pipeline: pipeline, transaction: transaction, caller: caller, forwards: forwards
+            ) { post(.attempted($0)) }
+            waits.execute(attempt, of: client.id)
         case .register:
             delegate?.setTimer(milliseconds: call.deadline.map { $0 - min($0, waits.now) }) { post(.timer) }
             waits.begin(client, since: call.start) { post(.wake) }

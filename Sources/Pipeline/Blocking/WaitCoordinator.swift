@@ -9,7 +9,7 @@ internal import Synchronization
 package enum WaitMessage: Sendable {
     case wait(BlockedClient, waited: UInt64)
     case cancelWait(UInt64)
-    case wake(UInt64, key: [UInt8], version: UInt64)
+    case wake([UInt64], key: [UInt8], version: UInt64)
 }
 
 /// Wakes blocked Redis clients when their keys change (docs/internals/requests.md).
@@ -18,6 +18,9 @@ package enum WaitMessage: Sendable {
 ///                   <────────wake──────── its leader
 ///
 /// Messages may be lost, so waits and wake-ups are repeated every second.
+///
+/// The leader wakes as many clients as there are elements. Each node batches their attempts, and the leader proposes
+/// all batches together, in the order of the queue.
 package final class WaitCoordinator: Sendable {
     private struct LocalWait {
         let client: BlockedClient
@@ -35,6 +38,9 @@ package final class WaitCoordinator: Sendable {
         var probes: [[UInt8]: Bool] = [:]
     }
 
+    /// The longest wait for the attempts of clients that were woken together.
+    package static let roundMillisecondsMax: UInt64 = 250
+
     private let group: any GroupReplica
     private let host: any PipelineHost
     private let routes: ShardRoutes
@@ -42,9 +48,17 @@ package final class WaitCoordinator: Sendable {
     private let isActive: Atomic<Bool> = Atomic(false)
     private let local: Mutex<[UInt64: LocalWait]> = Mutex([:])
     private let state: Mutex<State> = Mutex(State())
+    private let localAttempts: WakeOrder<BlockingAttempt>
+    private let proposals: WakeOrder<(request: Request, pipeline: RequestPipeline)>
 
     init(_ host: any PipelineHost, _ group: any GroupReplica, _ routes: ShardRoutes) {
         (self.host, self.group, self.routes) = (host, group, routes)
+        localAttempts = WakeOrder(host) { BlockingAttempt.execute($0[...]) }
+        proposals = WakeOrder(host) { held in
+            var submission = held[0].pipeline.newSubmission()
+            for (request, pipeline) in held { _ = pipeline.route(request, in: &submission) }
+            held[0].pipeline.submit(&submission)
+        }
     }
 
     var now: UInt64 { host.nanoseconds / 1_000_000 }
@@ -67,13 +81,19 @@ package final class WaitCoordinator: Sendable {
             if update({ $0.register(client, of: node, waited: waited, now: now) }) {
                 probe(client.keys)
             }
-        case .cancelWait(let id): probe(update { $0.remove(id) })
-        case .wake(let id, let key, let version):
-            let isKnown: Bool = local.withLock { local in
-                if local[id]?.versions.updateValue(version, forKey: key) != version { local[id]?.wake() }
-                return local[id] != nil
+        case .cancelWait(let id):
+            probe(update { $0.remove(id) })
+            proposals.arrive(nil, for: [id])
+        case .wake(let ids, let key, let version):
+            let unknown = local.withLock { local in
+                let woken = ids.filter { id in
+                    local[id] != nil && local[id]?.versions.updateValue(version, forKey: key) != version
+                }
+                if woken.count > 1 { localAttempts.expect(woken, on: key) }
+                for id in woken { local[id]?.wake() }
+                return ids.filter { local[$0] == nil }
             }
-            if !isKnown { send(.cancelWait(id), to: node) }
+            for id in unknown { send(.cancelWait(id), to: node) }
         }
     }
 
@@ -97,10 +117,19 @@ package final class WaitCoordinator: Sendable {
     /// For a client whose attempt was not executed.
     func wakeAgain(_ id: UInt64) { local.withLock { $0[id]?.versions = [:] } }
 
+    /// Executes it together with the attempts of the clients that were woken with this one.
+    func execute(_ attempt: BlockingAttempt, of id: UInt64) {
+        if !localAttempts.arrive(attempt, for: [id]) { BlockingAttempt.execute([attempt]) }
+    }
+
+    /// For a woken client that cannot try now.
+    func skip(_ id: UInt64) { localAttempts.arrive(nil, for: [id]) }
+
     func end(_ id: UInt64) {
         for member in local.withLock({ $0.removeValue(forKey: id) })?.members ?? [] {
             send(.cancelWait(id), to: member)
         }
+        skip(id)
     }
 
     func renewAll() {
@@ -131,9 +160,33 @@ package final class WaitCoordinator: Sendable {
         }
     }
 
+    /// Returns true if the write is routed again later, with the attempts of other woken clients.
     @inline(__always)
-    func keysChanged(_ keys: @autoclosure () -> [[UInt8]]) {
-        if isActive.load(ordering: .sequentiallyConsistent) { probe(keys()) }
+    func holds(_ request: Request, for pipeline: RequestPipeline) -> Bool {
+        guard isActive.load(ordering: .relaxed), let batch = request.batch, batch.first.wokenAttempt != nil else {
+            return false
+        }
+        let clients = (0..<batch.count).compactMap { batch[$0].wokenAttempt?.client }
+        return proposals.arrive((request, pipeline), for: clients)
+    }
+
+    @inline(__always)
+    func applied(_ request: Request, _ result: Result<GroupReply, KvError>) {
+        guard isActive.load(ordering: .sequentiallyConsistent), let batch = request.batch else { return }
+        let transactions = [batch.first] + batch.rest
+        var keys = transactions.flatMap { $0.writtenKeys }
+        if batch.first.wokenAttempt != nil, case .success(.transacted(let outcome)) = result {
+            keys += endAttempts(transactions, outcome)
+        }
+        probe(keys)
+    }
+
+    /// Removes served clients without waiting for their nodes, so that the next wake-up does not count them.
+    private func endAttempts(_ transactions: [Transaction], _ outcome: CommandOutcome) -> [[UInt8]] {
+        let attempts = zip(transactions.compactMap { $0.wokenAttempt }, outcome.answers)
+        let served = attempts.filter { $0.command.retry(after: $1) == nil }.map { $0.0.client }
+        defer { proposals.arrive(nil, for: attempts.map { $0.0.client }) }
+        return update { queues in served.flatMap { queues.remove($0) } }
     }
 
     /// Reads the keys before it wakes anyone, because a futile attempt would cost a log entry.
@@ -158,8 +211,20 @@ package final class WaitCoordinator: Sendable {
         guard let shardCount = try routes.shardCount(in: reader) else { return }
         for key in keys {
             guard case .success(let record) = try reader.record(of: key, shardCount: shardCount) else { continue }
-            for (id, node) in state.withLock({ $0.queues.next(on: key, exists: record != nil) }) {
-                send(.wake(id, key: key, version: record?.version ?? 0), to: node)
+            let version = record?.version ?? 0
+            for (queue, length) in state.withLock({ $0.queues.lengths(on: key, exists: record != nil) }) {
+                var count = queue == nil ? length : 1
+                if let queue, length > 1, group.knownVersion.supports(.wakeBatches) {
+                    let shard = Slot.shard(of: key, shardCount: shardCount)
+                    // The first client tries in any case, and its attempt reports any error.
+                    let elements = try? record?.availableElements(
+                        for: queue, limit: min(length, CommandBatch.countMax),
+                        in: reader.speculativeRows(of: shard, at: nil).get())
+                    count = max(1, elements ?? 0)
+                }
+                let (runs, new) = state.withLock { $0.queues.wake(count, in: queue, on: key, version: version) }
+                if queue != nil, count > 1 { proposals.expect(new, on: key) }
+                for run in runs { send(.wake(run.ids, key: key, version: version), to: run.node) }
             }
         }
     }

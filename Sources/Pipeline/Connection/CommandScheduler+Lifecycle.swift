@@ -100,8 +100,8 @@ extension CommandScheduler {
         advanceBlocked(.cancel)
     }
 
-    /// A long pipeline of reads must not delay a shutdown. Like unread input, it gets no replies.
-    func dropQueuedReads() {
+    /// A long pipeline of reads or scripts must not delay a shutdown. Like unread input, it gets no replies.
+    func dropQueuedCommands() {
         let dropped = queue.removeWaiting { _ in true }
         for number in dropped { replies.finish(number, .null) }
         for number in (dropped.first ?? replies.nextNumber)..<replies.nextNumber { replies[number].isMuted = true }

@@ -24,6 +24,9 @@ extension CommandScheduler {
                 replies[number].bytes += bytes
                 replies.finish(number, reply)
                 if isLast { isEnding = true }
+            case .published(let finished):
+                publications.finishBatch()
+                for (number, reply) in finished { replies.finish(number, reply) }
             case .login(let number, let result):
                 conversation.login.update(pipeline.host.authorizer)
                 replies.finish(number, conversation.finishLogin(result))
@@ -36,6 +39,7 @@ extension CommandScheduler {
             }
         }
         if closeReason != nil { isEnding = true }
+        startPublishing()
         return closeReason
     }
 
@@ -97,6 +101,7 @@ extension CommandScheduler {
     private func finish(_ number: Int, _ reply: RESPValue, _ messages: [Publication]) {
         let questions = replies[number].reading?.questions ?? [:]
         guard !questions.isEmpty || !messages.isEmpty else { return replies.finish(number, reply) }
+        guard !questions.isEmpty else { return publications.append(messages, reply: reply, number: number) }
         if let whole = perform(.complete(reply, questions, messages), number: number) { replies.finish(number, whole) }
     }
 

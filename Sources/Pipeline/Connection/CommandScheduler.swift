@@ -8,7 +8,8 @@ internal import Keyspace
 ///     CommandInput ─ Conversation ─┬─ CommandQueue ─ RequestPipeline ─┬─ Mailbox ─ ReplyQueue
 ///                                  └─ BlockingCall, Scatter, NodeTask ┘
 ///
-/// Commands take effect in order. `CommandQueue` orders key commands; every other command waits for those before it.
+/// Commands take effect in order. `CommandQueue` orders key commands, and `PublicationQueue` consecutive publications.
+/// Every other command waits for those before it.
 package final class CommandScheduler {
     /// No further command is decoded while the queue holds this many bytes.
     private static let queueBytesMax: Int = 2 * CommandBatch.payloadBytesMax
@@ -30,6 +31,7 @@ package final class CommandScheduler {
     /// `nil` unless the connection is open or draining. It keeps the I/O layer alive.
     package internal(set) var mailbox: Mailbox?
     var queue: CommandQueue
+    var publications: PublicationQueue = PublicationQueue()
     /// The `LargeReply.bytes` of the current round so far.
     var roundBytes: Int = 0
     var blocked: (call: BlockingCall, number: Int)?
@@ -58,7 +60,7 @@ package final class CommandScheduler {
         queue = CommandQueue(isProxy: isProxy)
     }
 
-    package var isFull: Bool { replies.isFull || queue.payloadBytes >= Self.queueBytesMax }
+    package var isFull: Bool { replies.isFull || queue.payloadBytes + publications.payloadBytes >= Self.queueBytesMax }
     package var isFinished: Bool { isEnding && replies.count == 0 }
     /// Further input would only be buffered.
     package var isBackedUp: Bool {
@@ -67,9 +69,12 @@ package final class CommandScheduler {
     /// It only waits for the rest of a large command.
     package var awaitsInput: Bool { replies.count == 0 && parked == nil && input.isDecoderFull }
 
+    /// It may receive its own messages, which must precede any later change of its subscriptions.
+    private var isSubscriber: Bool { !conversation.subscriptions.isEmpty }
+
     package var heldBytes: Int {
         let parkedBytes = parked.map { max($0.turn.payloadBytes, words.reduce(0) { $0 + $1.count }) } ?? 0
-        return input.heldBytes + conversation.heldBytes + parkedBytes + queue.payloadBytes
+        return input.heldBytes + conversation.heldBytes + parkedBytes + queue.payloadBytes + publications.payloadBytes
     }
 
     // MARK: - Starting commands
@@ -88,6 +93,7 @@ package final class CommandScheduler {
             (words, count) = ([], count + 1)
         }
         if count > 0 { delegate?.stateChanged(commands: count) }
+        startPublishing()
     }
 
     private func decode() -> (turn: Conversation.Turn, isMuted: Bool)? {
@@ -132,6 +138,8 @@ package final class CommandScheduler {
             add(reply, isMuted)
         case .end(let reply): end(with: isMuted ? nil : reply)
         case .take(let transaction, let session, let reading): return start(transaction, session, reading, isMuted)
+        case .ask(.publish(let publication)) where replies.running == publications.count:
+            publications.append([publication], reply: nil, number: begin(nil, isMuted, isExclusive: isSubscriber))
         case _ where replies.running > 0: return false
         case .scatter(let parts, let reading): scatter(parts, number: begin(reading, isMuted))
         case .complete(let reading): complete(begin(reading, isMuted), slot: 0, .success(CommandOutcome([], time: 0)))
@@ -174,8 +182,7 @@ package final class CommandScheduler {
             let call = BlockingCall(
                 transaction, id: conversation.seed, now: decodedAt / 1_000_000, isCancelled: presence != .open)
         else {
-            // A script's messages must be published before those of the next command.
-            let isExclusive = !reading.questions.isEmpty || transaction.traits.contains(.script)
+            let isExclusive = !reading.questions.isEmpty || transaction.traits.contains(.script) && isSubscriber
             guard replies.running == 0 || !isExclusive else { return false }
             queue.append(
                 transaction, session: session, number: beginCommand(isExclusive: isExclusive, pop))
@@ -226,13 +233,14 @@ package final class CommandScheduler {
 
     /// Submits the next key commands. Call it only while the client reads its replies.
     package func startRound() {
-        // A pending redirect holds back the queue.
+        // A pending redirect or publication holds back the queue.
         guard queue.canStartRound, replies.running <= queue.count, let mailbox else { return }
-        if isStopping, presence == .open, replies.onlyReads { return dropQueuedReads() }
+        if isStopping, presence == .open, replies.onlyReads || queue.startsWithScript { return dropQueuedCommands() }
         let needsMap = queue.count > 1
         let topology = CommandQueue.Topology(
             map: needsMap ? pipeline.routes.map : nil, ledGroup: needsMap && isProxy ? pipeline.ledGroup : nil,
-            logsBatches: pipeline.supports(.commandBatches))
+            logsBatches: pipeline.supports(.commandBatches),
+            batchesScripts: needsMap && pipeline.supports(.scriptBatches))
         // After a refused WATCH, a pipelined transaction would run unguarded.
         let isWatch = isExclusive && replies.count > 0 && replies[replies.nextNumber - 1].watched != nil
         var submission = pipeline.newSubmission()

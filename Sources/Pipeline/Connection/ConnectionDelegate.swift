@@ -7,7 +7,7 @@ package enum NodeTask: Sendable {
     case logIn(Credentials?)
     case kill(ClientFilter)
     case query(NodeQuestion)
-    /// Publishes a script's messages, and fills in the replies to the server commands of a transaction.
+    /// Fills in the replies to the server commands of a transaction, after publishing its scripts' messages.
     case complete(RESPValue, [Int: NodeQuestion], [Publication])
     /// Converts an error to a reply, which may redirect the client.
     case refuse(KvError, slot: Int)
@@ -17,6 +17,8 @@ package enum NodeTask: Sendable {
 package protocol ConnectionDelegate: AnyObject {
     /// Returns the reply, or `nil` if it will arrive in the mailbox under `number`.
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue?
+    /// Sends the messages in order. `done` gets one reply for each command, on any thread.
+    func publish(_ commands: [PendingPublication], done: @escaping @Sendable ([RESPValue]) -> Void)
     func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox)
     /// Replaces the connection's timer. `nil` cancels it.
     func setTimer(milliseconds: UInt64?, _ fire: @escaping @Sendable () -> Void)

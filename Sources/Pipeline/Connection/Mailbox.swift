@@ -16,6 +16,8 @@ package final class Mailbox: ResponseSink {
         case reply(number: Int, RESPValue, bytes: Int, isLast: Bool)
         /// The output of a `LargeReply`.
         case encoded(number: Int, RESPValue, [Publication])
+        /// The replies to a batch of the `PublicationQueue`, with their numbers.
+        case published([(Int, RESPValue)])
         case login(number: Int, Result<Principal, KvError>)
         case message(Publication, Topic, bytes: Int)
         /// The subscriber has too many unread messages.

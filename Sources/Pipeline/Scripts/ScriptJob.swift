@@ -21,7 +21,10 @@ struct ScriptJob: Sendable {
     private static let heldMax: UInt64 = 10_000
 
     let request: Request
+    /// The first of the request's batch. Only its conflicts cause a retry, since a later one just cuts the batch.
     let transaction: Transaction
+    /// Its share of a `ScriptQueue`.
+    let bytes: Int
     /// Neither its commands nor its scripts are permitted to write.
     let isReadOnly: Bool
     /// A conflict sends it to the writing lane even if it has not written.
@@ -57,10 +60,15 @@ extension RequestPipeline {
     }
 
     func startScripts(of request: Request, in group: any GroupReplica) {
-        guard let transaction = request.single else { return reply(to: request, .failed(.unexpectedResult)) }
+        guard let batch = request.batch else { return reply(to: request, .failed(.unexpectedResult)) }
+        let transaction = batch.first
         let isReadOnly = transaction.hasNoEffect || (try? scriptRights(of: request))?.isReadOnly == true
-        let job = ScriptJob(request: request, transaction: transaction, isReadOnly: isReadOnly)
+        let job = ScriptJob(
+            request: request, transaction: transaction, bytes: batch.payloadBytes + 256 * batch.rest.count + 1_024,
+            isReadOnly: isReadOnly)
         guard isReadOnly else { return scripts.enqueue(.run(job), self) }
+        // Other commands of a read-only user take the usual path of a read.
+        request.truncate(to: 1 + batch.rest.prefix { $0.traits.contains(.script) }.count)
         guard !request.isSlotlessScript else { return readingScripts.enqueue(.run(job), self) }
         passBarrier(job, in: group) { self.readingScripts.enqueue(.run(job), self) }
     }

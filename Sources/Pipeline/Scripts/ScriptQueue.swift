@@ -13,7 +13,7 @@ final class ScriptQueue: Sendable {
 
         fileprivate var bytes: Int {
             switch self {
-            case .run(let job): job.transaction.payloadBytes + 1_024
+            case .run(let job): job.bytes
             case .check(let source, _): source.count + 1_024
             }
         }

@@ -36,11 +36,11 @@ final class ScriptRound {
         let request = job.request
         do {
             if let error = request.backpressure { throw error }
-            if request.isSlotlessScript { return pipeline.reply(to: request, executed: try runner.run(job).outcome) }
-            guard let logged = try proposal.lane == .writing ? write(&job) : read(job) else { return }
-            let effects = CommandBatch(logged)
-            if let error = effects.first.validationError { throw CommandRefusal(message: error) }
-            if let error = pipeline.versionError(effects.first) { throw error }
+            if request.isSlotlessScript {
+                let first = try runner.run(job.transaction, of: job)
+                return pipeline.reply(to: request, executed: outcome(of: job, after: first))
+            }
+            guard let effects = try proposal.lane == .writing ? write(&job) : read(job) else { return }
             proposal.entries.append(try pipeline.reserveEntry(effects: effects, for: request, in: group))
             proposal.attempts.append((job, effects))
             // Other commands of a MULTI may return large values.
@@ -56,26 +56,73 @@ final class ScriptRound {
         }
     }
 
-    private func write(_ job: inout ScriptJob) throws -> Transaction {
+    private func validated(_ effects: Transaction) throws -> Transaction {
+        if let error = effects.validationError { throw CommandRefusal(message: error) }
+        if let error = pipeline.versionError(effects) { throw error }
+        return effects
+    }
+
+    /// Runs the batch's later transactions until one fails or the round is full. The client sends the others again.
+    private func continueBatch(of job: ScriptJob, after first: ScriptRun, accept: (ScriptRun) throws -> Bool) {
+        var (cost, count) = (first.cost + first.outcome.payloadBytes, 1)
+        for transaction in job.request.batch?.rest ?? [] {
+            guard cost < RequestBudget.batchCostMax, !isFull else { break }
+            guard let run = try? runner.run(transaction, of: job), (try? accept(run)) == true else {
+                // Later scripts would see writes that are not logged.
+                bytes = Self.bytesMax
+                break
+            }
+            (cost, bytes, count) = (cost + run.cost + run.outcome.payloadBytes, bytes + run.cost, count + 1)
+        }
+        job.request.truncate(to: count)
+    }
+
+    /// For a batch that cannot write.
+    private func outcome(of job: ScriptJob, after first: ScriptRun) -> CommandOutcome {
+        var outcome = first.outcome
+        continueBatch(of: job, after: first) { run in
+            guard run.effects.writtenKeys.isEmpty else { return false }
+            outcome.answers += run.outcome.answers
+            return true
+        }
+        return outcome
+    }
+
+    private func write(_ job: inout ScriptJob) throws -> CommandBatch {
         guard group.isLeader else { throw group.notLeader() }
         let start = pipeline.host.milliseconds
-        let run = try runner.run(job)
-        job.milliseconds = pipeline.host.milliseconds - start
+        let run = try runner.run(job.transaction, of: job)
         job.liveFor = run.nextExpiry.map { $0 - run.outcome.time } ?? .max
         bytes += run.cost
-        return job.isRetry && job.racesExpiry && pipeline.supports(.scriptTimes) ? run.timedEffects : run.effects
+        let isTimed = job.isRetry && job.racesExpiry && pipeline.supports(.scriptTimes)
+        let first = try validated(isTimed ? run.timedEffects : run.effects)
+        job.milliseconds = pipeline.host.milliseconds - start
+        var (rest, payloadBytes): ([Transaction], Int) = ([], first.payloadBytes)
+        if job.racesExpiry || payloadBytes > CommandBatch.payloadBytesMax / 2 { job.request.truncate(to: 1) }
+        continueBatch(of: job, after: run) { next in
+            payloadBytes += next.effects.payloadBytes
+            guard payloadBytes <= CommandBatch.payloadBytesMax else { return false }
+            rest.append(try validated(next.effects))
+            return true
+        }
+        // A retry holds the first script's slot, and must not do so during a slow later script.
+        let total = pipeline.host.milliseconds - start
+        if total < Self.millisecondsMax { job.milliseconds = total } else { job.request.truncate(to: rest.count) }
+        return CommandBatch(first, rest: rest)
     }
 
     /// The snapshot is newer than the request, so a run without writes is linearizable and needs no validation.
-    private func read(_ job: ScriptJob) throws -> Transaction? {
+    private func read(_ job: ScriptJob) throws -> CommandBatch? {
         defer { runner.closeSnapshot() }
-        if try !runner.isExecuted(job), case let run = try runner.run(job), run.effects.writtenKeys.isEmpty {
+        if try !runner.isExecuted(job), case let run = try runner.run(job.transaction, of: job),
+            run.effects.writtenKeys.isEmpty
+        {
             guard !job.isReadOnly, job.request.session != nil else {
-                pipeline.finishRead(job, run.outcome, in: group)
+                pipeline.finishRead(job, job.isReadOnly ? outcome(of: job, after: run) : run.outcome, in: group)
                 return nil
             }
             // The session must record the reply, because a delayed duplicate of the request could write.
-            if let replies = run.repliesOnly { return replies }
+            if let replies = run.repliesOnly { return CommandBatch(try validated(replies)) }
         }
         var writer = job
         (writer.needsValidation, writer.isRetry) = (true, false)
@@ -97,9 +144,5 @@ extension PipelineHost {
 }
 
 extension Request {
-    /// Scripts without keys run on the node that received them.
-    var isSlotlessScript: Bool {
-        guard let single, single.traits.contains(.script) else { return false }
-        return single.guards.isEmpty && single.commands.allSatisfy { ($0 as? ScriptCall)?.hasSlot == false }
-    }
+    var isSlotlessScript: Bool { (single ?? batch?.first)?.isSlotlessScript ?? false }
 }

@@ -32,14 +32,17 @@ final class ScriptRunner {
         snapshot.take()?.close()
     }
 
-    func run(_ job: ScriptJob) throws -> ScriptRun {
-        let (rows, rights, isExecuted) = try (rows(of: job), pipeline.scriptRights(of: job.request), isExecuted(job))
+    /// - Parameter transaction: one of the job's batch.
+    func run(_ transaction: Transaction, of job: ScriptJob) throws -> ScriptRun {
+        let (rows, rights) = try (rows(of: transaction), pipeline.scriptRights(of: job.request))
+        let isExecuted = try transaction === job.transaction && isExecuted(job)
+        if isExecuted { job.request.truncate(to: 1) }
         let recorder = ScriptRecorder(rows) { [interpreter, caller = job.request.caller] in
             if caller.isGone { throw KvError.dropped }
             try interpreter.checkLimits()
         }
-        let cpuEnd = job.transaction.commands.count > 1 ? interpreter.cpuMilliseconds + Self.cpuMillisecondsMax : nil
-        return try recorder.run(job.transaction) { call in
+        let cpuEnd = transaction.commands.count > 1 ? interpreter.cpuMilliseconds + Self.cpuMillisecondsMax : nil
+        return try recorder.run(transaction) { call in
             // Apply returns the first attempt's result. A slow script would otherwise time out on every retry.
             if isExecuted { return recorder.invalidate(call) }
             if let cpuEnd, interpreter.cpuMilliseconds > cpuEnd {
@@ -58,18 +61,18 @@ final class ScriptRunner {
     /// Whether the job's session already has its result.
     func isExecuted(_ job: ScriptJob) throws -> Bool {
         guard let stamp = job.request.session,
-            let row = try rows(of: job).row(KeyRows.key(ShardRows.session, stamp.token))
+            let row = try rows(of: job.transaction).row(KeyRows.key(ShardRows.session, stamp.token))
         else { return false }
         let session = try SessionRow(encoded: row)
         return stamp.sequence < session.lowest || session.answer(to: stamp.sequence) != nil
     }
 
-    private func rows(of job: ScriptJob) throws -> BufferedRows {
-        if job.request.isSlotlessScript { return BufferedRows(over: nil, time: pipeline.host.wallTime) }
+    private func rows(of transaction: Transaction) throws -> BufferedRows {
+        if transaction.isSlotlessScript { return BufferedRows(over: nil, time: pipeline.host.wallTime) }
         let view = try snapshot ?? group.snapshot()
         snapshot = view
         let reader = GroupReader(group.layout, in: view)
-        guard let shard = try pipeline.routes.shardCount(in: reader).map(job.transaction.shard) else {
+        guard let shard = try pipeline.routes.shardCount(in: reader).map(transaction.shard) else {
             throw KeyRefusal.wrongGroup(shard: 0)
         }
         let runTime = time.flatMap { time in lead.map { time.advanced(to: time.monotonic + $0) } }

@@ -13,7 +13,7 @@ extension RequestPipeline {
         let entry: [UInt8]
         var returnsValues: Bool = false
         switch request.operation {
-        case .execute where request.single?.traits.contains(.script) == true:
+        case .execute(let batch) where batch.first.traits.contains(.script):
             startScripts(of: request, in: group)
             return false
         case .execute(let batch) where expansions == nil && needsDryRun(batch, in: group):
@@ -36,7 +36,8 @@ extension RequestPipeline {
             reply(to: request, .failed(KvError(.invalidArgument, message)))
             return true
         }
-        guard returnsValues else {
+        request.holdsResultPlace = returnsValues && request.backpressure == nil && largeResults.tryEnter()
+        guard returnsValues, !request.holdsResultPlace else {
             submission.entries.append(entry)
             submission.writes.append(request)
             return true
@@ -62,7 +63,9 @@ extension RequestPipeline {
     }
 
     package func applied(_ request: Request, _ result: Result<GroupReply, KvError>) {
-        waits?.keysChanged(request.batch.map { ([$0.first] + $0.rest).flatMap { $0.writtenKeys } } ?? [])
+        let leaves = exchange(&request.holdsResultPlace, with: false)
+        defer { if leaves { largeResults.leave() } }
+        waits?.applied(request, result)
         switch result {
         case .success(.key(let written)): reply(to: request, .written(written))
         case .success(.transacted(let outcome)):

@@ -59,6 +59,8 @@ extension RequestPipeline {
         } else if request.isRead || request.isClientPop && routes.map != nil {
             // The map may be stale, so a read decides between forwarding a pop and redirecting it.
             submission.reads.append(request)
+        } else if waits?.holds(request, for: self) == true {
+            return false
         } else {
             return !waitsAtGate(request, of: group, in: &submission) && propose(request, to: group, in: &submission)
         }

@@ -9,9 +9,9 @@ internal import Wire
 
 /// Sends relay messages in order and at most once. Each peer has one batch in flight and a bounded queue.
 final class RelayLinks: Sendable {
-    /// Gets the number of receivers, or 0 if it is unknown.
-    typealias Completion = @Sendable (Int) -> Void
-    private typealias Item = (message: RelayMessage, done: Completion?)
+    /// Gets each message's number of receivers, or nothing if they are unknown.
+    typealias Completion = @Sendable ([Int]) -> Void
+    private typealias Item = (messages: [RelayMessage], bytes: Int, done: Completion?)
 
     private struct Link {
         var queue: Deque<Item> = []
@@ -24,7 +24,7 @@ final class RelayLinks: Sendable {
             var batch: [Item] = []
             let before: Int = bytes
             while before - bytes < RelayLinks.batchBytes, let item = queue.popFirst() {
-                bytes -= item.message.bytes
+                bytes -= item.bytes
                 batch.append(item)
             }
             isSending = !batch.isEmpty
@@ -50,16 +50,22 @@ final class RelayLinks: Sendable {
         connections = ConnectionPool(security: security)
     }
 
-    func send(_ message: RelayMessage, to peer: String, done: Completion? = nil) {
+    /// A responsive peer has a long queue.
+    var isCongested: Bool {
+        links.withLock { $0.values.contains { !$0.isSuspect && $0.bytes > Self.queueBytesMax / 8 } }
+    }
+
+    func send(_ messages: [RelayMessage], to peer: String, done: Completion? = nil) {
+        let bytes = messages.reduce(0) { $0 + $1.bytes }
         let (isAwaited, starts): (Bool, Bool) = links.withLock { links in
             var link: Link = links.removeValue(forKey: peer) ?? Link()
             defer { links[peer] = link }
             guard link.bytes < Self.queueBytesMax else { return (false, false) }
-            link.queue.append((message, link.isSuspect ? nil : done))
-            link.bytes += message.bytes
+            link.queue.append((messages, bytes, link.isSuspect ? nil : done))
+            link.bytes += bytes
             return (!link.isSuspect, !exchange(&link.isSending, with: true))
         }
-        if !isAwaited { done?(0) }
+        if !isAwaited { done?([]) }
         if starts { Task { await drain(to: peer) } }
     }
 
@@ -79,15 +85,19 @@ final class RelayLinks: Sendable {
         while let batch = links.withLock({ $0[peer]?.takeBatch() }) {
             var request: Flotilla_V1_DeliverRequest = Flotilla_V1_DeliverRequest()
             (request.clusterID, request.sender, request.senderAddress) = (Data(clusterID()), sender, address)
-            request.messages = batch.map { $0.message.wire }
+            request.messages = batch.flatMap { $0.messages }.map { $0.wire }
             let response: Flotilla_V1_DeliverResponse? = try? await client(peer)?.deliver(
                 request, options: .flotilla(timeout: Self.timeout))
             let abandoned: [Completion] = links.withLock { links in
                 links[peer]?.isSuspect = response == nil
                 return response == nil ? links[peer]?.takeCompletions() ?? [] : []
             }
-            for (index, item) in batch.enumerated() { item.done?(Int(response?.receivers.dropFirst(index).first ?? 0)) }
-            for done in abandoned { done(0) }
+            var receivers = (response?.receivers ?? [])[...]
+            for item in batch {
+                item.done?(receivers.prefix(item.messages.count).map { Int($0) })
+                receivers = receivers.dropFirst(item.messages.count)
+            }
+            for done in abandoned { done([]) }
         }
     }
 

@@ -14,7 +14,7 @@ enum RelayMessage: Sendable {
         switch self {
         case .publish(let publication, _): publication.channel.count + publication.payload.count + 64
         case .blocking(.wait(let client, _)): client.keys.reduce(64 + (client.queue?.count ?? 0)) { $0 + $1.count + 4 }
-        case .blocking(.wake(_, let key, _)): key.count + 64
+        case .blocking(.wake(let ids, let key, _)): 8 * ids.count + key.count + 64
         case .listen, .blocking(.cancelWait): 64
         }
     }
@@ -31,7 +31,8 @@ enum RelayMessage: Sendable {
                 id: sent.id, keys: sent.keys.map { $0.array }, queue: sent.hasQueue ? sent.queue.array : nil)
             self = .blocking(.wait(client, waited: sent.waitedMs))
         case .cancelWait(let id)?: self = .blocking(.cancelWait(id))
-        case .wake(let sent)?: self = .blocking(.wake(sent.id, key: sent.key.array, version: sent.version))
+        case .wake(let sent)?:
+            self = .blocking(.wake([sent.id] + sent.nextIds, key: sent.key.array, version: sent.version))
         case nil: return nil
         }
     }
@@ -51,8 +52,8 @@ enum RelayMessage: Sendable {
             wire.wait.waitedMs = waited
             if let queue = client.queue { wire.wait.queue = Data(queue) }
         case .blocking(.cancelWait(let id)): wire.cancelWait = id
-        case .blocking(.wake(let id, let key, let version)):
-            wire.wake.id = id
+        case .blocking(.wake(let ids, let key, let version)):
+            (wire.wake.id, wire.wake.nextIds) = (ids[0], Array(ids.dropFirst()))
             wire.wake.key = Data(key)
             wire.wake.version = version
         }

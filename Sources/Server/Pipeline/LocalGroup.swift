@@ -38,7 +38,7 @@ final class LocalGroup: GroupReplica {
 
     func notLeader() -> KvError { node.notLeader() }
     func snapshot() throws(EngineError) -> any ReadSnapshot { try node.engine.snapshot() }
-    func send(_ message: WaitMessage, to node: String) { waitLinks.send(.blocking(message), to: node) }
+    func send(_ message: WaitMessage, to node: String) { waitLinks.send([.blocking(message)], to: node) }
     func whenDecided(_ shard: ShardEpoch, _ done: @escaping MoveSource.Waiter) { source.whenDecided(shard, done) }
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping MoveSource.Write) -> Bool {
@@ -71,7 +71,8 @@ final class LocalGroup: GroupReplica {
 
     func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline) {
         guard let host = node.host else {
-            for request in writes + reads { pipeline.reroute(request, after: node.unavailable()) }
+            for request in writes { pipeline.applied(request, .failure(node.unavailable())) }
+            for request in reads { pipeline.reroute(request, after: node.unavailable()) }
             return
         }
         host.submit(entries, reads: clientReads(reads, pipeline)) { pipeline.applied(writes[$0], self.convert($1)) }

@@ -15,6 +15,7 @@ final class PubSubBroker: Sendable {
     private static let guestLeaseMilliseconds: UInt64 = 5_000
     private static let sendersMax: Int = 65_536
     private static let listedBytesMax: Int = 3 << 20
+    private static let batchBytesMax: Int = 128 << 10
 
     private let group: LocalGroup
     private let links: RelayLinks
@@ -42,19 +43,34 @@ final class PubSubBroker: Sendable {
         }
     }
 
-    /// Returns the number of receivers on all responsive nodes.
-    func publish(_ publication: Publication) async -> Int {
-        let peers: Set<String> = peers
-        let (counts, continuation): (AsyncStream<Int>, AsyncStream<Int>.Continuation) = AsyncStream.makeStream()
-        sequence.withLock { sequence in
-            sequence += 1
-            for peer in peers {
-                links.send(.publish(publication, sequence: sequence), to: peer) { continuation.yield($0) }
+    /// Returns each publication's number of receivers on all responsive nodes.
+    func publish(_ publications: [Publication]) async -> [Int] {
+        var receivers: [Int] = []
+        while receivers.count < publications.count {
+            // A full queue drops messages, so publishers slow down long before that.
+            var bytesLeft = links.isCongested ? 1 : Self.batchBytesMax
+            let batch = publications[receivers.count...].prefix { publication in
+                defer { bytesLeft -= RelayMessage.publish(publication, sequence: 0).bytes }
+                return bytesLeft > 0
             }
+            receivers += await broadcast(batch)
         }
-        var total: Int = deliver(publication)
-        for await count in counts.prefix(peers.count) { total += count }
-        return total
+        return receivers
+    }
+
+    private func broadcast(_ batch: ArraySlice<Publication>) async -> [Int] {
+        let peers = peers
+        let (responses, continuation) = AsyncStream<[Int]>.makeStream()
+        sequence.withLock { sequence in
+            let messages = zip(batch, (sequence + 1)...).map(RelayMessage.publish)
+            sequence += UInt64(batch.count)
+            for peer in peers { links.send(messages, to: peer) { continuation.yield($0) } }
+        }
+        var totals = batch.map(deliver)
+        for await counts in responses.prefix(peers.count) {
+            for (index, count) in counts.enumerated() { totals[index] += count }
+        }
+        return totals
     }
 
     /// A node that is known under two addresses gets a publication twice, and a call that timed out may arrive late.
@@ -118,7 +134,7 @@ final class PubSubBroker: Sendable {
                 continue
             }
             let members: [String] = group.node.host?.status.membership.members.map { $0.address } ?? []
-            for peer in peers.union(members) { links.send(.listen, to: peer) }
+            for peer in peers.union(members) { links.send([.listen], to: peer) }
         }
     }
 }

@@ -39,7 +39,7 @@ struct RedisModel {
         case "LLEN", "XLEN", "ZCARD": return [String(self[key].count)]
         case "LRANGE", "SMEMBERS", "HGETALL": return self[key].flatMap(Self.fields)
         case "RPUSH":
-            self[key].append(words[2])
+            self[key] += words[2...]
             return [String(self[key].count)]
         case "LPUSH":
             self[key].insert(words[2], at: 0)
@@ -53,6 +53,7 @@ struct RedisModel {
             return [element]
         case "SADD", "HSET": return replace(words[2], by: words[2...].joined(separator: " "), in: key)
         case "SREM", "HDEL": return replace(words[2], by: nil, in: key)
+        case _ where key.hasSuffix("ranked"): return execute(ranked: words)
         case "ZADD": return replace(words[3], by: "\(words[3]) \(words[2])", in: key)
         case "BZPOPMIN":
             // Scores have one digit.
@@ -60,6 +61,25 @@ struct RedisModel {
             self[key].removeAll { $0 == lowest }
             return [key] + Self.fields(lowest)
         default: return execute(stream: words)
+        }
+    }
+
+    /// Each item is a score of one digit and a member that is added only once, so text order is rank order.
+    private mutating func execute(ranked words: [String]) -> [String] {
+        let key = words[1]
+        let (low, high) = (Int(words[2]) ?? 0, Int(words[3]) ?? 0)
+        let range = self[key].prefix(high + 1).dropFirst(low)
+        switch words[0] {
+        case "ZADD":
+            let added = stride(from: 2, to: words.count, by: 2).map { words[$0] + words[$0 + 1] }
+            self[key] = (self[key] + added).sorted()
+            return [String(added.count)]
+        case "ZCOUNT": return [String(self[key].count { $0 > words[2] && $0 < words[3] + "~" })]
+        case "ZRANGE": return range.map { String($0.dropFirst()) }
+        case "ZREMRANGEBYRANK":
+            self[key].removeSubrange(range.indices)
+            return [String(range.count)]
+        default: invariantFailure("the model lacks the command \(words[0])")
         }
     }
 

@@ -68,6 +68,10 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
         }
     }
 
+    func publish(_ commands: [PendingPublication], done: @escaping @Sendable ([RESPValue]) -> Void) {
+        done(commands.map { $0.reply ?? .error("UNSUPPORTED") })
+    }
+
     func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {}
     func stateChanged(commands: Int) {}
     func audit(_ event: Conversation.AuditEvent) {}

@@ -29,6 +29,8 @@ extension World {
         if connection.outstanding.count < 3 {
             for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
             if chance(6), !knobs.isSlow { sendLeaseRenewals(on: connection) }
+            if chance(3) { blockWorkers(beside: connection) }
+            if chance(12), !knobs.isSlow { sendRankCommand(on: connection) }
             // The first packet ends anywhere.
             deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
             deliver(.max, on: connection)
@@ -78,8 +80,39 @@ extension World {
                 "XLEN @x", "EVAL GET,@s;GET,@t 1 @ \(mark)", "EVAL_RO GET,@s;GET,@t 1 @ \(largeReply)",
                 "XREAD COUNT 1 BLOCK \(timeout) STREAMS @x 0-\(delay(6))", "ECHO \(id)",
             ]
-        var lines = [choices[Int.random(in: choices.indices, using: &random)]]
-        if isWrite, !lines[0].contains("<") || chance(10) { lines.insert("SET @t \(mark)", at: 0) }
+        send(choices[Int.random(in: choices.indices, using: &random)], tag: tag, isWrite: isWrite, on: connection)
+    }
+
+    /// Several clients block on one list, most of them on one node. One push then serves them.
+    private mutating func blockWorkers(beside producer: SimulatedConnection) {
+        let idle = redis.connections.filter {
+            $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping && $0.outstanding.isEmpty
+        }
+        for worker in idle where worker.host === producer.host || chance(40) {
+            send("BLPOP @jobs @<\(redis.history.nextID)> 0.4", isWrite: true, on: worker)
+            deliver(.max, on: worker)
+        }
+        send("BLPOP @<\(redis.history.nextID)> 0.1", isWrite: true, on: producer)
+        send("RPUSH @jobs <\(redis.history.nextID)>a <\(redis.history.nextID)>b", isWrite: true, on: producer)
+    }
+
+    private mutating func sendRankCommand(on connection: SimulatedConnection) {
+        let (id, rank, kind) = (redis.history.nextID, delay(400), delay(8))
+        let line =
+            switch kind {
+            case ...3: "ZADD @ranked " + (0..<150).map { "\(($0 + id) % 10) <\(id)>\($0)" }.joined(separator: " ")
+            case 4: "ZREMRANGEBYRANK @ranked \(rank) \(rank + delay(900))"
+            case 5: "ZRANGE @ranked \(rank) \(rank + 1)"
+            default: "ZCOUNT @ranked \(delay(2)) \(7 + delay(2))"
+            }
+        send(line, isWrite: kind <= 4, on: connection)
+    }
+
+    /// `@` stands for the hash tag.
+    private mutating func send(_ line: String, tag: String = "{r0}", isWrite: Bool, on connection: SimulatedConnection)
+    {
+        let id = redis.history.nextID
+        let lines = isWrite && (!line.contains("<") || chance(10)) ? ["SET @t <\(id)>", line] : [line]
         let commands = lines.map { $0.replacing("@", with: tag).split(separator: " ").map { String($0) } }
         redis.history.sent(commands, on: connection.number, isWrite: isWrite)
         if trace != nil { note(at: "r\(connection.number)", "sends \(redis.history.describe(id))") }
@@ -149,6 +182,7 @@ extension World {
         case .nullArray where isBlocking && connection.state == .inputClosed: try redis.history.refused(id)
         default:
             report.redis[.replies] += 1
+            if case .integer(257...) = reply { report.redis[.largeRanks] += 1 }
             if isBlocking, redis.history.isExecuted(id) { report.blockingPops += 1 }
             if hasWaited, reply != .nullArray { report.redis[.wakeups] += 1 }
             try redis.history.replied(id, items)
@@ -175,16 +209,21 @@ extension World {
         }
         if batch.count > 1 { report.redis[.batches] += 1 }
         if batch.traits.contains(.scriptEffects) { report.redis[.scripts] += 1 }
-        // A script without writes is checked as a read.
-        if batch.first.writtenKeys.isEmpty { return true }
-        if try checkLeaseRenewal(batch.first, outcome) { return true }
+        if batch.count > 1, batch.first.wokenAttempt != nil || batch.traits.contains(.scriptEffects) {
+            report.redis[batch.first.wokenAttempt == nil ? .scriptBatches : .wakeBatches] += 1
+        }
         if let words = Self.requeue(in: batch.first) {
             note(node, "requeues an element at \(entry.index)")
             report.redis[.requeued] += 1
             try redis.history.requeued(words)
             return true
         }
-        for index in 0..<batch.executedCount(results: outcome.answers.count) where !batch[index].isRead {
+        var answers = outcome.answers[...]
+        for index in 0..<batch.executedCount(results: outcome.answers.count) {
+            defer { answers = answers.dropFirst(batch[index].commands.count) }
+            // A script without writes is checked as a read.
+            if batch[index].writtenKeys.isEmpty { continue }
+            if try checkLeaseRenewal(batch[index], CommandOutcome(Array(answers), time: outcome.time)) { continue }
             guard let id = Self.operationID(in: batch[index]) else {
                 try violate("entry \(entry.index) matches no command")
             }

@@ -37,6 +37,12 @@ extension RedisConnection: ConnectionDelegate {
         }
     }
 
+    func publish(_ commands: [PendingPublication], done: @escaping @Sendable ([RESPValue]) -> Void) {
+        let handler = ServerCommandHandler(
+            service, client: id, scheduler.caller, scheduler.conversation.database, budget)
+        Task { done(await handler.publish(commands)) }
+    }
+
     func setSubscribed(_ isSubscribed: Bool, to topic: Topic, _ mailbox: Mailbox) {
         service.broker.set(mailbox, isSubscribed: isSubscribed, to: topic)
     }

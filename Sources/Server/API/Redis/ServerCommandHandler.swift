@@ -45,13 +45,30 @@ final class ServerCommandHandler: Sendable {
     }
 
     func complete(_ reply: RESPValue, _ questions: [Int: NodeQuestion], _ messages: [Publication]) async -> RESPValue {
-        for message in messages { _ = await service.broker.publish(message) }
+        _ = await service.broker.publish(messages)
         guard case .array(var replies) = reply else { return reply }
         for (index, question) in questions.sorted(by: { $0.key < $1.key }) {
             replies[index] = await self.reply(to: question)
             do { try charge(replies[index].payloadBytes) } catch { replies[index] = RESPValue(error) }
         }
         return .array(replies)
+    }
+
+    func publish(_ commands: [PendingPublication]) async -> [RESPValue] {
+        let denials = commands.map { $0.reply == nil ? denial(of: $0.messages[0]) : nil }
+        var receivers = await service.broker.publish(zip(commands, denials).flatMap { $1 == nil ? $0.messages : [] })[
+            ...]
+        return zip(commands, denials).map { command, denial in
+            if let denial { return denial }
+            defer { receivers.removeFirst(command.messages.count) }
+            return command.reply ?? .integer(receivers.first ?? 0)
+        }
+    }
+
+    private func denial(of publication: Publication) -> RESPValue? {
+        do { return publication.refusal(by: try service.access.authorizer.keyRights(of: caller.principal)) } catch {
+            return .refusal(error, slot: 0, other: nil)
+        }
     }
 
     func reply(to question: NodeQuestion) async -> RESPValue {
@@ -76,10 +93,9 @@ final class ServerCommandHandler: Sendable {
         switch question {
         case .time, .replicas, .slowLog, .newSession: return immediateReply(to: question) ?? .null
         case .publish(let publication):
-            let rights = try service.access.authorizer.keyRights(of: caller.principal)
-            if let denial = publication.refusal(by: rights) { return denial }
+            if let denial = denial(of: publication) { return denial }
             try charge(publication.payload.count)
-            return .integer(await service.broker.publish(publication))
+            return .integer(await service.broker.publish([publication])[0])
         case .subscribers(let query):
             let broker = service.broker
             return query.reply(service.isProxy ? await broker.clusterCounts(query) : broker.localCounts(query))
