@@ -12,6 +12,11 @@ extension Int64 {
 extension Double {
     /// Parses a score. Infinity is allowed, but NaN and overflow are not.
     init?(score text: some Collection<UInt8>) {
+        // Up to 15 digits are exact, and need no general parser.
+        if (1...15).contains(text.count), text.allSatisfy({ (0x30...0x39).contains($0) }) {
+            self = Double(text.reduce(0) { 10 * $0 + Int($1 - 0x30) })
+            return
+        }
         guard text.count <= 5_120, !text.contains(0), let value = Double(String(decoding: text, as: UTF8.self)),
             !value.isNaN,
             value.isFinite || text.contains(where: { $0 | 0x20 == UInt8(ascii: "n") })

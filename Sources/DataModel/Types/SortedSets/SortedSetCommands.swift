@@ -77,7 +77,8 @@ enum SortedSetCommands {
 
     /// The options end at the first score.
     private static func hasIncrOption(_ arguments: [[UInt8]]) -> Bool {
-        arguments.dropFirst().prefix { Double(score: $0) == nil }.contains { $0.isKeyword("INCR") }
+        arguments.count > 3
+            && arguments.dropFirst().prefix { Double(score: $0) == nil }.contains { $0.isKeyword("INCR") }
     }
 
     private struct AddOptions {
