@@ -43,6 +43,7 @@ import overload_checks  # noqa: F401
 import package_checks  # noqa: F401
 import placement_checks  # noqa: F401
 import redis_application_checks  # noqa: F401
+import redis_batching_checks  # noqa: F401
 import redis_blocking_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_delivery_checks  # noqa: F401

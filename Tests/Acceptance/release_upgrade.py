@@ -33,8 +33,8 @@ def restart(node, binary, how=signal.SIGTERM):
 def roll(nodes, binary):
     """Restarts one node at a time, every second one with kill -9, and waits until it has caught up."""
     for position, node in enumerate(nodes):
-        commit = node_status(node)["commitIndex"]
         restart(node, binary, signal.SIGKILL if position % 2 else signal.SIGTERM)
+        commit = max(node_status(peer)["commitIndex"] for peer in node.cluster.group(node.gid) if peer is not node)
         wait_for(
             f"{node.address} to catch up",
             lambda node=node, commit=commit: (row := node_status(node))["healthy"] and row["lastApplied"] >= commit)
