@@ -26,7 +26,7 @@
         private static let jobBytesMax: UInt64 = 2 << 30
         private static let retryDelayMin: Duration = .seconds(5)
         private static let releasedWALBytesMin: UInt64 = 4 << 20
-        private static let replayedWALBytesMax: UInt64 = 64 << 20
+        private static let replayedWALBytesMax: UInt64 = 4 << 20
 
         /// Free disk space that is reserved for flushes.
         let floorBytes: UInt64
@@ -93,7 +93,7 @@
             if !isFlushed { try? flushAll() }
         }
 
-        /// Flushes a long WAL before closing, because the next start would replay it twice.
+        /// Flushes a long WAL before closing, because the next start would read it five times.
         func shortenRecovery() { if bytesOfFiles(".log") > Self.replayedWALBytesMax { try? flushAll() } }
 
         private func compactWhereDue() throws(EngineError) {

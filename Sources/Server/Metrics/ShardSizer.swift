@@ -18,6 +18,8 @@ struct ShardSizer {
     /// For all shards together, because dashboards ask every second.
     private(set) var rowsLeft: Int = 20_000
     private(set) var bytesLeft: Int = 8 << 20
+    /// Counts that may end incomplete, before shards that appear too large are no longer tried.
+    private(set) var missesLeft: Int = 2
 
     mutating func measure(_ row: inout ShardStatus, sessions: Int, isExact: Bool) throws {
         guard let family = try reader.family(row.shard) else { return }
@@ -41,9 +43,12 @@ struct ShardSizer {
         guard sampled ?? 0 <= 2 * Self.shardRowsMax, isSmall || hasCollections || sampled == nil, rowsLeft > 0,
             bytesLeft > 0
         else { return }
+        let appearsTooLarge = sampled ?? 0 > Self.shardRowsMax
+        guard !appearsTooLarge || missesLeft > 0 else { return }
         let (keys, bytes, isComplete): (UInt64, UInt64, Bool) = try reader.countKeys(
             of: row.shard, rowsMax: Self.shardRowsMax, bytesMax: Self.shardBytesMax)
         rowsLeft -= isComplete ? Int(keys) : Self.shardRowsMax
+        if !isComplete { missesLeft -= 1 }
         bytesLeft -= Int(bytes)
         if isCoarse {
             // A few large values. Compression understates their number, so the sample limits the correction.
