@@ -247,6 +247,9 @@ public final class FlotillaClient: Sendable {
         state.withLock { $0.watch.goesOn(now: ClientClock.now) ? $0.routes.number : nil }
     }
 
+    /// The group to which this client now sends a shard's requests.
+    package func group(of shard: ShardID) -> GroupID? { state.withLock { $0.routes.group(of: shard) } }
+
     package func adopt(_ map: ShardMap) { state.withLock { $0.routes.adopt(map) } }
 
     private func carryOn(

@@ -33,6 +33,8 @@ public struct MoveBench: Sendable {
         /// The longest time without a success on the shard; `nil`: nobody has asked.
         public var writeGap: Double?
         public var readGap: Double?
+        /// From the last write that the source acknowledged to the first one that the target did.
+        public var cutoverGap: Double?
         /// When the longest gap of writes ended, since the move was ordered: the target's log says which step that was.
         public var writeGapAt: Double?
         /// The longest gap of writes in the pause before: what disk and engine cause without a move.
@@ -67,10 +69,18 @@ public struct MoveBench: Sendable {
         var longest: Duration = .zero
         var longestEnd: ContinuousClock.Instant?
         var count = 0
+        /// The group that served the last operation, and the gap in which it changed.
+        var owner: GroupID?
+        var cutover: Duration?
         /// Microseconds that each took.
         var times = Histogram<UInt64>(highestTrackableValue: 100_000_000, numberOfSignificantValueDigits: .two)
 
         var p99: Double { count == 0 ? 0 : Double(times.valueAtPercentile(99)) }
+
+        mutating func noteOwner(_ current: GroupID?, at now: ContinuousClock.Instant) {
+            if count > 0, owner != current, cutover == nil { cutover = now - last }
+            owner = current
+        }
 
         mutating func endGap(at now: ContinuousClock.Instant) {
             if now - last > longest { (longest, longestEnd) = (now - last, now) }
@@ -86,9 +96,10 @@ public struct MoveBench: Sendable {
 
         init() { seen = Mutex(Kind.allCases.map { _ in Seen(last: .now) }) }
 
-        func succeeded(_ kind: Kind, since start: ContinuousClock.Instant) {
+        func succeeded(_ kind: Kind, at owner: GroupID?, since start: ContinuousClock.Instant) {
             let now = ContinuousClock.now
             seen.withLock { seen in
+                seen[kind.rawValue].noteOwner(owner, at: now)
                 seen[kind.rawValue].endGap(at: now)
                 seen[kind.rawValue].count += 1
                 seen[kind.rawValue].times.record(UInt64(max(0, (now - start) / .microseconds(1))))
@@ -197,6 +208,7 @@ public struct MoveBench: Sendable {
         return Move(
             from: from, to: to, arrived: milliseconds(arrived ?? took), collected: milliseconds(took),
             writeGap: writeGap, readGap: gap(.read, in: seen),
+            cutoverGap: seen[Kind.write.rawValue].cutover.map(milliseconds),
             writeGapAt: writeGap == nil
                 ? nil : seen[Kind.write.rawValue].longestEnd.map { milliseconds($0 - start) },
             writeGapBefore: gap(.write, in: quiet),
@@ -276,7 +288,7 @@ public struct MoveBench: Sendable {
             let start = ContinuousClock.now
             do throws(ClientError) {
                 if isWriter { try await client.put(key, values.next(&state)) } else { _ = try await client.get(key) }
-                watch.succeeded(kind, since: start)
+                watch.succeeded(kind, at: kind == .write ? client.group(of: shard) : nil, since: start)
             } catch {
                 watch.failed(error.message)
             }

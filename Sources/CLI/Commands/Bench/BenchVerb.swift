@@ -243,6 +243,8 @@ private func text(_ result: MoveBench.Result) -> String {
         ["\(moves.count) MOVES OF \(result.mebibytes) MIB", "LEAST", "MEDIAN", "MOST"],
         [
             row("longest gap of writes", moves.map(\.writeGap)), row("longest gap of reads", moves.map(\.readGap)),
+            row("gap of writes at the cutover", moves.map(\.cutoverGap)),
+            row("longest gap of writes without a move", moves.map(\.writeGapBefore)),
             row("until the target serves", moves.map(\.arrived)),
             row("until the source's copy is gone", moves.map(\.collected)),
             row("rate, MiB/s", moves.map { Double(result.mebibytes) * 1_000 / max(1, $0.arrived) }) {
