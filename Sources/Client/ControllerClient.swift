@@ -113,6 +113,14 @@ public final class ControllerClient: Sendable {
         return try await call(changes: true) { [request] in try await $0.weigh(request, options: $1) }
     }
 
+    /// Sets the priority of all running and future migrations. Needs cluster version 4.
+    public func setMovePriority(_ priority: MovePriority) async throws(ClientError) -> HeldMap {
+        var request = Flotilla_V1_SetMovePriorityRequest()
+        request.requestID = Self.requestID()
+        request.priority = priority.wire
+        return try await call(changes: true) { [request] in try await $0.setMovePriority(request, options: $1) }
+    }
+
     /// Keeps moves from starting. Waits, up to the deadline, while somebody else holds them.
     /// - Parameters:
     ///   - id: 16 random bytes, which the calls that follow repeat.

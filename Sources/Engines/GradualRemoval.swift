@@ -39,7 +39,7 @@ package enum GradualRemoval {
             freed += fileBytes(path) ?? 0
             guard remove(path) else { return false }
             if mayRest, freed >= sliceBytes {
-                SliceRest.take(after: .now - start)
+                SliceRest.long.take(after: .now - start)
                 (freed, start) = (0, .now)
             }
             return true
@@ -76,7 +76,7 @@ package enum GradualRemoval {
         for length in stride(from: (status.st_size - 1) / sliceBytes * sliceBytes, to: 0, by: -Int(sliceBytes)) {
             let start = ContinuousClock.now
             guard ftruncate(file, length) == 0 else { return }
-            SliceRest.take(after: .now - start)
+            SliceRest.long.take(after: .now - start)
         }
     }
 }

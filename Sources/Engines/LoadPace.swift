@@ -11,6 +11,7 @@ final class LoadPace: Sendable {
     private static let quietMin: Duration = .milliseconds(100)
 
     private let writtenAt = Mutex<ContinuousClock.Instant?>(nil)
+    let rest: Mutex<SliceRest> = Mutex(.long)
 
     /// A batch that somebody waits for.
     func noteWrite() { writtenAt.withLock { $0 = .now } }
@@ -22,6 +23,23 @@ final class LoadPace: Sendable {
 
     /// Does a slice, and rests. The caller holds no lock.
     func slice(_ body: () throws(EngineError) -> Void) throws(EngineError) {
-        try SliceRest.follow(if: isShared, body)
+        let start = ContinuousClock.now
+        try body()
+        if isShared { rest.withLock { $0 }.take(after: .now - start, isCrowded: Crowding.isFelt) }
     }
+
+    /// Whether an export that starts now syncs its next piece, given its size so far. See `passingBytesMax`.
+    func exportSyncRule() -> (UInt64) -> Bool {
+        // The log entry that has started the export is no sign of clients.
+        let before = writtenAt.withLock { $0 }
+        return { [self] bytes in
+            bytes <= pacedBytesMax && (bytes > passingBytesMax || isShared && writtenAt.withLock { $0 } != before)
+        }
+    }
+}
+
+/// An engine whose loads take turns with its only writer.
+package protocol SlicedLoadingEngine {
+    /// Also applies to running loads.
+    func setLoadRest(_ rest: SliceRest)
 }

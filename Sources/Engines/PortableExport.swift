@@ -73,13 +73,13 @@ enum PortableExport {
     ) throws(EngineError) -> FamilyManifest {
         var tally = FamilyTally()
         var files: [FamilyManifest.File] = []
+        let needsSync = (pace ?? LoadPace()).exportSyncRule()
         var builder = ChunkBuilder()
         func finishFile() throws(EngineError) {
             guard !builder.isEmpty else { return }
             let bytes = builder.finish()
             let name = "\(files.count).chunk"
-            let isInTheWay = tally.bytes > passingBytesMax || pace?.isShared == true
-            try writeFile("\(directory)/\(name)", bytes, sync: isInTheWay && tally.bytes <= pacedBytesMax)
+            try writeFile("\(directory)/\(name)", bytes, sync: needsSync(tally.bytes))
             files.append(.init(name: name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes)))
         }
         let cursor = try snapshot.cursor(family, lower: [], upper: nil, reverse: false)

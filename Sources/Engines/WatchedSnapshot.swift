@@ -1,11 +1,11 @@
 /// A snapshot whose cursors ask now and then whether they may go on: for exports, which fill a disk that others write to as well.
 package final class WatchedSnapshot: ReadSnapshot {
-    package typealias Check = @Sendable (_ slice: Duration) throws(EngineError) -> Void
+    package typealias Check = @Sendable (_ slice: Duration, _ bytes: Int) throws(EngineError) -> Void
 
     private let base: any ReadSnapshot
     private let check: Check
 
-    /// - Parameter check: called after each MiB that a cursor has shown, with what its thread has had of the processor for it.
+    /// - Parameter check: called after each MiB that a cursor has shown, with the CPU time and the size of that slice.
     package init(_ base: any ReadSnapshot, check: @escaping Check) {
         self.base = base
         self.check = check
@@ -41,8 +41,7 @@ private final class WatchedCursor: Cursor {
         _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
     ) throws(EngineError) -> Result? {
         if uncheckedBytes >= 1 << 20 {
-            uncheckedBytes = 0
-            try check(max(.zero, SliceRest.threadTime - checkedAt))
+            try check(max(.zero, SliceRest.threadTime - checkedAt), exchange(&uncheckedBytes, with: 0))
             checkedAt = SliceRest.threadTime
         }
         return try base.next { key, value in

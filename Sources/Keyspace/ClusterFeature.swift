@@ -22,6 +22,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case keySamples
     /// A session keeps the result of every write, whatever its size.
     case largeResults
+    /// The shard map has a priority for migrations.
+    case movePriority
     /// A script is acknowledged after a quorum has applied it with the same result.
     case scriptConfirmation
     /// Apply charges all of a command's work to its transaction's budget.
@@ -45,7 +47,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
-        case .groupScans: .v4
+        case .groupScans, .movePriority: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches: .v4
         }
@@ -66,6 +68,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .uniqueKeyVersions: "keeping key versions unique"
         case .shardResets: "resetting a shard"
         case .keySamples: "key sampling"
+        case .movePriority: "a migration priority"
         case .largeResults: "keeping large results"
         case .scriptConfirmation: "confirming a script's result"
         case .requestBudgets: "a request budget"

@@ -178,6 +178,7 @@ public struct NodeStatus: Sendable, Equatable {
     /// Of a leader: the keys that were asked for most in the last seconds, the hottest first.
     public var hotKeys: [HotKey] = []
     public var transfers: [Transfer] = []
+    package var copySteps: [CopyStep] = []
     /// Of a leader: shards that its group brings home, and those that have arrived lately, the last one first.
     public var arrivals: [Arrival] = []
     public var arrived: [Arrived] = []

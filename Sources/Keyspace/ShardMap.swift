@@ -92,6 +92,8 @@ public struct ShardMap: Sendable, Equatable {
     public package(set) var isBalancePending = false
     /// The epoch at which a lost shard started empty in another group. Older copies are void. Needs cluster version 3.
     package var resetEpochs: [ShardID: UInt64] = [:]
+    /// Applies to all migrations. Any other than `normal` needs cluster version 4.
+    public package(set) var movePriority: MovePriority = .normal
 
     /// The first eight bytes of the cluster's ID as a big-endian number, which requests carry; 0: there are none.
     public static func mark(ofCluster id: [UInt8]) -> UInt64 {
@@ -175,11 +177,13 @@ public struct ShardMap: Sendable, Equatable {
                 writer.varint(epoch)
             }
         }
+        if version >= 5 { writer.byte(movePriority.rawValue) }
         return writer.bytes
     }
 
     /// The lowest that has room for what the map holds: what needs no newer one is read by older programs.
     private var version: UInt8 {
+        if movePriority != .normal { return 5 }
         if !resetEpochs.isEmpty { return 4 }
         // Only version 3 has weights and pins.
         if !pinned.isEmpty || groups.values.contains(where: { $0.weight != .one }) { return 3 }
@@ -193,7 +197,7 @@ public struct ShardMap: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "shard map")
         let version = try reader.byte()
-        guard (1...4).contains(version) else { throw CodingError("shard map (unknown version)") }
+        guard (1...5).contains(version) else { throw CodingError("shard map (unknown version)") }
         number = try reader.varint()
         clusterID = try reader.blob()
         groups = [:]
@@ -236,6 +240,10 @@ public struct ShardMap: Sendable, Equatable {
                 guard row(shard) != nil else { throw CodingError("shard map") }
                 resetEpochs[shard] = try reader.varint()
             }
+        }
+        if version >= 5 {
+            guard let priority = MovePriority(rawValue: try reader.byte()) else { throw CodingError("shard map") }
+            movePriority = priority
         }
         try reader.finish()
     }

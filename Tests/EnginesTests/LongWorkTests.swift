@@ -4,13 +4,13 @@ import Testing
 
 @Suite struct LongWorkTests {
     @Test func othersGetThreeQuartersOfTheTimeWithinReason() {
-        #expect(SliceRest.after(.milliseconds(2)) == .milliseconds(6))
-        #expect(SliceRest.after(.seconds(1)) == .milliseconds(50))
+        #expect(SliceRest.long.duration(after: .milliseconds(2)) == .milliseconds(6))
+        #expect(SliceRest.long.duration(after: .seconds(1)) == .milliseconds(50))
     }
 
     @Test func onACrowdedMachineOthersGetMore() {
-        #expect(SliceRest.after(.milliseconds(2), isCrowded: true) == .milliseconds(24))
-        #expect(SliceRest.after(.seconds(1), isCrowded: true) == .milliseconds(200))
+        #expect(SliceRest.long.duration(after: .milliseconds(2), isCrowded: true) == .milliseconds(24))
+        #expect(SliceRest.long.duration(after: .seconds(1), isCrowded: true) == .milliseconds(200))
     }
 
     @Test func aMachineIsCrowdedWhileLessThanOneProcessorIsIdle() {
@@ -60,7 +60,7 @@ import Testing
             var batch = WriteBatch()
             for key in UInt8(1)...3 { batch.put(family, key: [key], value: [UInt8](repeating: key, count: 600_000)) }
             try engine.write(batch, durability: .synced)
-            let watched = WatchedSnapshot(try engine.snapshot()) { (_) throws(EngineError) in
+            let watched = WatchedSnapshot(try engine.snapshot()) { (_, _) throws(EngineError) in
                 throw .noSpace(place: "here")
             }
             for format in engine.capabilities.formats {

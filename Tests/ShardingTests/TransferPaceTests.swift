@@ -52,8 +52,8 @@ import Testing
         #expect(node.pace.rate == nil, "a little more is nothing")
         var carried: UInt64 = 0
         for _ in 0..<3 { carried = node.pass(requests: 1_000, milliseconds: 30) }
-        #expect(carried <= 2 * TransferPace.rateMin)
-        #expect(node.pace.rate == TransferPace.rateMin, "but never nothing")
+        #expect(carried <= 2 * node.pace.rateMin)
+        #expect(node.pace.rate == node.pace.rateMin, "but never nothing")
         for _ in 0..<8 { carried = node.pass(requests: 1_000, milliseconds: 2) }
         #expect(carried > 500 << 20, "it is well again, and they take what they can")
     }
@@ -94,7 +94,7 @@ import Testing
 
     @Test func aCrowdedMachineHoldsTransfersBackOnlyForOthers() {
         var node = Node()
-        node.pace.isCrowded = true
+        (node.pace.isCrowded, node.pace.priority) = (true, .low)
         #expect(node.pass(requests: 0, milliseconds: 0) > 900 << 20)
         node.pass(requests: 1_000, milliseconds: 2)
         #expect(node.pass(requests: 1_000, milliseconds: 2) < TransferPace.crowdedRateMax / 10 * 11)

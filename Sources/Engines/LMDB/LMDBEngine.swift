@@ -7,7 +7,7 @@
     ///
     /// LMDB syncs every transaction; switching that off (MDB_NOSYNC, MDB_WRITEMAP) may corrupt the file in a system
     /// crash. So a buffered batch waits in an overlay, which every snapshot sees, and joins the next transaction.
-    public final class LMDBEngine: StorageEngine, CompactableEngine, FragmentingEngine {
+    public final class LMDBEngine: StorageEngine, CompactableEngine, FragmentingEngine, SlicedLoadingEngine {
         private struct State {
             var environment: LMDBEnvironment?
             var families: FamilyMap<MDB_dbi> = FamilyMap()
@@ -307,6 +307,8 @@
         }
 
         // MARK: - Movement
+
+        package func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
 
         public func export(
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String

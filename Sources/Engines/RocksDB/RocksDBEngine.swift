@@ -316,7 +316,8 @@
             case ChunkFormat.portable:
                 return try PortableExport.write(family, from: snapshot, to: directory, beside: loadPace)
             case ChunkFormat.rocksdb:
-                return try RocksTables.export(family, from: snapshot, options: try opened().0.options, to: directory)
+                return try RocksTables.export(
+                    family, from: snapshot, options: try opened().0.options, to: directory, beside: loadPace)
             default: throw .unsupported("export format \(format)")
             }
         }

@@ -5,7 +5,7 @@
 
     /// SQLite under the engine protocol: one file in WAL mode, one table for each family, and batches that wait in an
     /// overlay until there are enough of them.
-    public final class SQLiteEngine: StorageEngine {
+    public final class SQLiteEngine: StorageEngine, SlicedLoadingEngine {
         private struct State {
             var writer: SQLiteConnection?
             var families: Set<FamilyID> = []
@@ -437,6 +437,8 @@
         }
 
         // MARK: - Movement
+
+        package func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
 
         public func export(
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String

@@ -92,7 +92,7 @@ final class Chores: Sendable {
                 let start = HostClock.monotonic()
                 guard try engine.reclaim() else { return }
                 let end = HostClock.monotonic()
-                let rest = SliceRest.after(.milliseconds(end - start))
+                let rest = SliceRest.long.duration(after: .milliseconds(end - start))
                 agenda.reclaimAt = end + max(1, Milliseconds(rest / .milliseconds(1)))
             } catch {
                 agenda.retry(.reclaim, after: error)

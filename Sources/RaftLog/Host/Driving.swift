@@ -9,6 +9,7 @@ struct Driving: Sendable {
     var inputs: [ReplicaInput] = []
     private var proposals = Gathering<ReplicaInput>()
     private var reads = Gathering<ReplicaInput>()
+    private var hold: ProposalHold = ProposalHold()
     let tickInterval: Milliseconds
     /// So long a quiet group goes without a tick at most.
     private var restMax: Milliseconds { 20 * tickInterval }
@@ -40,10 +41,12 @@ struct Driving: Sendable {
     }
 
     /// Whether the input has others before it for which it may wait.
-    mutating func gather(_ input: ReplicaInput) -> Bool {
+    mutating func gather(_ input: ReplicaInput, now: Milliseconds) -> Bool {
         switch input {
         case .propose(_, _, isUrgent: false): proposals.add(input)
         case .read(_, isUrgent: false): reads.add(input)
+        case .holdProposals(let duration): hold.begin(for: duration, now: now)
+        case .releaseProposals: hold.end(now: now)
         default: return false
         }
         return true
@@ -53,7 +56,7 @@ struct Driving: Sendable {
     mutating func takeGathered(now: Milliseconds) {
         let leads = driver.core.isLeader
         inputs.removeAll(keepingCapacity: true)
-        if !driver.awaitsClocks(now: now) {
+        if !driver.awaitsClocks(now: now), !(leads && hold.isActive(now: now)) {
             proposals.take(
                 done: leads ? driver.core.commit : nil, begun: driver.core.lastPosition.index, now: now, into: &inputs)
         }
@@ -71,7 +74,7 @@ struct Driving: Sendable {
         driver.tick(now: now)
         nextTick = now + tickInterval
         let state = (driver.core.lastPosition.index, driver.core.readRound)
-        if state == seen, let rest = driver.restsUntil {
+        if state == seen, !hold.isActive(now: now), let rest = driver.restsUntil {
             nextTick = max(nextTick, min(rest, now + restMax))
         }
         seen = state
@@ -79,7 +82,9 @@ struct Driving: Sendable {
 
     /// True: ticks were being left out, and the next one has been brought forward.
     mutating func endsRest(now: Milliseconds) -> Bool {
-        guard nextTick > now + tickInterval, (driver.restsUntil ?? 0) < nextTick else { return false }
+        guard nextTick > now + tickInterval, (driver.restsUntil ?? 0) < nextTick || hold.isActive(now: now) else {
+            return false
+        }
         nextTick = now + tickInterval
         return true
     }
@@ -139,6 +144,8 @@ enum ReplicaInput: Sendable {
     case staged
     case install(SnapshotInstall)
     case expedite
+    case holdProposals(Milliseconds)
+    case releaseProposals
     case holdLog(Milliseconds)
     case limitLog(bytes: Int)
     case tick

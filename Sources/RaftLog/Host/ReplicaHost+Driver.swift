@@ -48,11 +48,16 @@ extension ReplicaHost: HostedGroup {
 
     func tick() -> Bool { post(.tick) }
 
+    /// See `ProposalHold`. The tick ends an idle group's rest, so that the hold expires on time.
+    package func holdProposals(for duration: Milliseconds) { post { $0 += [.holdProposals(duration), .tick] } }
+
+    package func releaseProposals() { post(.releaseProposals) }
+
     private func round(_ driving: inout Driving) {
         let now = HostClock.monotonic()
         driving.driver.observe(wall: HostClock.wall(), now: now)
         var waitsOnly = true
-        for input in driving.inputs where !driving.gather(input) {
+        for input in driving.inputs where !driving.gather(input, now: now) {
             handle(input, &driving.driver, now: now)
             waitsOnly = false
         }
@@ -139,6 +144,8 @@ extension ReplicaHost: HostedGroup {
         case .expedite: driver.tick(now: now)
         // Every round looks at the time.
         case .tick: break
+        // `Driving.gather` takes these.
+        case .holdProposals, .releaseProposals: break
         }
     }
 

@@ -69,7 +69,14 @@ extension ReplicaHost {
 
     /// Loads an exported family into a new one that nothing maps.
     public func load(_ manifest: FamilyManifest, from directory: String) throws(EngineError) -> FamilyID {
+        try load(manifest, from: directory) { _ in }
+    }
+
+    package func load(
+        _ manifest: FamilyManifest, from directory: String, willStart: (FamilyID) -> Void
+    ) throws(EngineError) -> FamilyID {
         let family = try families.take()
+        willStart(family)
         do throws(EngineError) { try engine.ingest(manifest, from: directory, into: family) } catch {
             chores.post(.drop([family]))
             throw error

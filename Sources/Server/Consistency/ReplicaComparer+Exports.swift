@@ -26,6 +26,27 @@ extension ReplicaComparer: ExportVerifier {
         return try await verify(receiver == nil ? .backup : .snapshot, of: nil, at: index, for: receiver, export)
     }
 
+    /// Exports a migrating shard while the other voters scan theirs, and offers it only if a quorum agrees.
+    ///
+    /// - Parameter export: passes its hashes to the witness, so that this replica needs no scan.
+    func confirmedExport(
+        of shard: ShardEpoch, at index: LogIndex, _ export: () async throws -> ExportOffer
+    ) async throws -> ExportOffer {
+        node.host?.expedite()
+        var unconfirmed: ExportOffer?
+        defer { if let unconfirmed { node.exports.close(unconfirmed.id) } }
+        let (offer, tally) = try await compare(
+            DigestRequest(.migration(shard, isFrozen: false), at: index), receiver: nil
+        ) {
+            let offer = try await export()
+            unconfirmed = offer
+            return (offer, try await witness.statement(about: shard, isFrozen: false).digest)
+        }
+        try tally.approve(.migration, from: node.id)
+        unconfirmed = nil
+        return offer
+    }
+
     /// One scope as of a checkpoint, for the member that repairs its copy.
     func repairExport(_ request: RepairRequest, formats: [String]) async throws -> ExportOffer {
         if let refusal = node.integrity.marks.refusal(of: request.scope) { throw refusal }

@@ -120,7 +120,19 @@ final class ReplicaWitness: Sendable {
             defer { snapshot.close() }
             return try MigrationBase(scanning: shard, in: GroupReader(node.layout, in: snapshot))
         }
-        if let base { state.withLock { $0.bases[shard.shard] = base } }
+        keep(base)
+    }
+
+    func hasScanned(_ shard: ShardEpoch) -> Bool { state.withLock { $0.bases[shard.shard]?.shard == shard } }
+
+    /// An export of an aborted migration may end after the scan of the next one.
+    func keep(_ base: MigrationBase?) {
+        guard let base else { return }
+        state.withLock { state in
+            if state.bases[base.shard.shard]?.shard.epoch ?? 0 <= base.shard.epoch {
+                state.bases[base.shard.shard] = base
+            }
+        }
     }
 
     // MARK: - Marks

@@ -11,6 +11,7 @@ internal import Synchronization
 final class MoveSource: Sendable {
     private let node: Node<GroupMachine>
     let comparer: ReplicaComparer
+    let meter: CopyMeter = CopyMeter()
     private let desk = Mutex(SourceDesk())
     private let handOvers = Mutex(HandOvers<Waiter>())
     /// Taken before `desk`, where both are.
@@ -41,6 +42,9 @@ final class MoveSource: Sendable {
     private static let confusion = KvError(.internal, "unexpected response type")
 
     func prepare(_ shard: ShardEpoch, for target: GroupID, _ pace: CopyPace) async throws -> PreparedShard {
+        var pace = pace
+        // A retry must not export the shard again while the replicas disagree.
+        if comparer.witness.hasScanned(shard) { pace.needsHashes = true }
         guard case .prepared(let prepared) = try await answer(.prepare(shard, for: target, pace)) else {
             throw Self.confusion
         }
@@ -48,6 +52,8 @@ final class MoveSource: Sendable {
     }
 
     func freeze(_ shard: ShardEpoch, for target: GroupID, after index: LogIndex?) async throws -> FrozenShard {
+        node.host?.holdProposals(for: node.pacer.pace.cutoverHold)
+        defer { node.host?.releaseProposals() }
         guard case .frozen(let frozen) = try await answer(.freeze(shard, for: target, after: index)) else {
             throw Self.confusion
         }
@@ -127,7 +133,10 @@ final class MoveSource: Sendable {
 
     func hear(_ map: ShardMap) {
         let leaving = map.leaving(node.options.gid)
-        node.pacer.note(leaving: leaving)
+        // Raft snapshots share the pacer, and keep the normal priority in a group without migrations.
+        let migrates = map.moves.contains { $0.move.from == node.options.gid || $0.move.to == node.options.gid }
+        node.pacer.note(leaving: leaving, priority: migrates ? map.movePriority : .normal)
+        (node.engine as? any SlicedLoadingEngine)?.setLoadRest(node.pacer.pace.rest)
         desk.withLock { $0.brake.leaving = leaving }
         giveTurns()
         for (waiters, fate) in handOvers.withLock({ $0.heard(map, in: node.options.gid) }) {
@@ -156,7 +165,7 @@ final class MoveSource: Sendable {
     }
 
     private func answer(_ question: SourceQuestion) async throws -> Answer {
-        var call = SourceCall(question, needsQuorum: try node.activeVersion().supports(.quorumConfirmation))
+        var call = SourceCall(question, needsQuorum: try needsQuorum())
         var step = desk.withLock { call.begin(&$0, now: HostClock.monotonic()) }
         while true {
             // What the brake was told may be somebody's turn.
@@ -180,6 +189,8 @@ final class MoveSource: Sendable {
             case .look(let shard):
                 finding = try await view { reader in .looked(try SourceCall.Sight(shard, in: reader)) }
             case .lookBack(let shard, let index):
+                // The followers apply the freeze meanwhile.
+                node.host?.expedite()
                 finding = try await view { reader in
                     .looked(
                         try SourceCall.Sight(shard, after: index, bytesMax: Self.lastChangesBytesMax, in: reader))
@@ -234,13 +245,20 @@ final class MoveSource: Sendable {
     /// Of a shard that is on the move, from here or to here. Its header is the index of its source's log that it is as of.
     func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
         if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
-        let isFrozen = try await view { try $0.frozen(shard) != nil }
+        let (isFrozen, index) = try await view { try ($0.frozen(shard) != nil, $0.moving(shard)?.through) }
         let known = node.engine.capabilities.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
         let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)
-        return try await node.exports.open(subject, in: node.directory.staging) { [self] directory, wanted in
-            try node.noticingDamage { try export(shard, as: wanted, to: directory) }
+        func open() async throws -> ExportOffer {
+            try await node.exports.open(subject, in: node.directory.staging) { [self] directory, wanted in
+                try node.noticingDamage { try export(shard, as: wanted, to: directory) }
+            }
         }
+        // The receiver of a frozen or staged shard compares it with hashes that a quorum has confirmed.
+        guard let index, !isFrozen, try needsQuorum() else { return try await open() }
+        return try await comparer.confirmedExport(of: shard, at: index, open)
     }
+
+    private func needsQuorum() throws -> Bool { try node.activeVersion().supports(.quorumConfirmation) }
 
     /// Writes the shard's family, if it has any rows, into `directory/0`.
     private func export(
@@ -260,7 +278,11 @@ final class MoveSource: Sendable {
         let (isServed, began) = (try reader.frozen(shard) == nil, HostClock.monotonic())
         let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
         let format = wanted() ?? ChunkFormat.portable
-        let watched = WatchedSnapshot(snapshot) { [self] (slice) throws(EngineError) in
+        let (progress, isConfirmedByQuorum) = (TransferProgress(), try needsQuorum())
+        meter.watch(shard, .exporting) { (progress.copied, size) }
+        defer { meter.end(shard) }
+        let watched = WatchedSnapshot(snapshot) { [self] (slice, bytes) throws(EngineError) in
+            progress.set(progress.copied + UInt64(bytes), of: size)
             guard wanted() == format else { throw .unsupported("\(format), which not all receivers support") }
             guard node.space.hasRoom else { throw .noSpace(place: directory) }
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
@@ -270,12 +292,16 @@ final class MoveSource: Sendable {
                 defer { current.close() }
                 try chargeWriters(of: shard.shard, GroupReader(node.layout, in: current))
             }
-            if now < restsUntil, pace.yields { SliceRest.take(after: slice, isCrowded: pace.isCrowded) }
+            if now < restsUntil, pace.yields { pace.rest.take(after: slice, isCrowded: pace.isCrowded) }
         }
         do throws(EngineError) {
             let manifest = try host.export(family, from: watched, formats: [format], to: "\(directory)/0")
-            let sight = try SourceCall.Sight(shard, exportedAs: manifest.contentHash, in: reader)
-            desk.withLock { $0.learn(sight, of: shard) }
+            if isConfirmedByQuorum {
+                comparer.witness.keep(try MigrationBase(shard, exportedAs: manifest.contentHash, in: reader))
+            } else {
+                let sight = try SourceCall.Sight(shard, exportedAs: manifest.contentHash, in: reader)
+                desk.withLock { $0.learn(sight, of: shard) }
+            }
             return (bigEndianBytes(copy.through), [manifest])
         } catch {
             guard case .noSpace = error else { throw error }

@@ -12,6 +12,7 @@ internal import Synchronization
 final class MoveTarget: Sendable {
     private let node: Node<GroupMachine>
     private let state = Mutex(State())
+    let meter: CopyMeter = CopyMeter()
 
     private struct State {
         var desk = TargetDesk()
@@ -203,6 +204,8 @@ final class MoveTarget: Sendable {
         // Whoever has given the order has gone, or this node stops: the next order goes on from here.
         var isFetched = false
         defer { if Task.isCancelled, !isFetched { staging.leave(directory) } else { staging.removeSoon(directory) } }
+        meter.watch(order.shard, .transferring) { (progress.copied, progress.total) }
+        defer { meter.end(order.shard) }
         let own = Party(clusterID: node.clusterID, gid: node.options.gid, identity: node.groupIdentity)
         await Failpoint.reach("before-fetch")
         // All members are to share one export, whoever asks first and however late the last one does.
@@ -224,9 +227,11 @@ final class MoveTarget: Sendable {
                 return try host.stage(name, StagedFamily(family: nil, note: note))
             }
             let suspect = { self.state.withLock { $0.desk.noteDamage(of: order.shard, from: fetched.address) } }
-            let family = try self.load(manifest, from: "\(directory)/0", host, wasDamaged: suspect)
+            let family = try self.load(manifest, of: order.shard, from: "\(directory)/0", host, wasDamaged: suspect)
             do {
-                let found = try node.pacer.hashes(of: family, in: node.engine, hasTime: call.hasTime)
+                let found = try node.pacer.hashes(of: family, in: node.engine, hasTime: call.hasTime) { bytes in
+                    self.meter.watch(order.shard, .verifying) { (bytes, manifest.bytes) }
+                }
                 if let refusal = call.refusal(ofLoaded: found, sent: manifest.contentHash) {
                     suspect()
                     throw self.alarming(refusal)
@@ -254,9 +259,17 @@ final class MoveTarget: Sendable {
 
     /// Some engines look at the content hash themselves. What has merely been damaged on its way, or on its sender's disk, is fetched again.
     private func load(
-        _ manifest: FamilyManifest, from directory: String, _ host: ReplicaHost<GroupMachine>, wasDamaged: () -> Void
+        _ manifest: FamilyManifest, of shard: ShardEpoch, from directory: String, _ host: ReplicaHost<GroupMachine>,
+        wasDamaged: () -> Void
     ) throws -> FamilyID {
-        do throws(EngineError) { return try host.load(manifest, from: directory) } catch {
+        do throws(EngineError) {
+            return try host.load(manifest, from: directory) { family in
+                meter.watch(shard, .loading) { [node] in
+                    let keys = min((try? node.engine.statistics(of: family).keys) ?? 0, manifest.keys)
+                    return (manifest.bytes / max(1, manifest.keys) * keys, manifest.bytes)
+                }
+            }
+        } catch {
             guard case .corruption = error else { throw error }
             wasDamaged()
             guard ExportFile.areWhole(manifest, in: directory) else { throw error }

@@ -131,6 +131,7 @@ final class ShardMover: Sendable {
             return .prepared(prepared, by: source.leader)
         case .freeze(let shard, let index, var source):
             await Failpoint.reach("before-freeze")
+            node.host?.holdProposals(for: node.pacer.pace.cutoverHold)
             let frozen = try await node.calls.freeze(shard, for: own, at: node.activeVersion(), after: index, &source)
             return .frozen(frozen, by: source.leader)
         case .collect(let shard, let decision, var source):
@@ -139,6 +140,7 @@ final class ShardMover: Sendable {
             await Failpoint.reach("after-collect")
             return .done
         case .handOver(let shard, let source):
+            defer { node.host?.releaseProposals() }
             let address = standing.membership[standing.id]?.address ?? ""
             try await node.calls.handOver(shard, to: own, leader: address, source)
             return .done

@@ -21,7 +21,8 @@ final class ExportDesk: Sendable {
             header: [UInt8], manifests: [FamilyManifest]
         )
 
-    private static let pieceBytes = 256 << 10
+    /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB.
+    private static let pieceBytes: Int = 240 << 10
     /// A reader that takes nothing for so long is dropped: its export is kept as long as it reads.
     private static let stallMax: Duration = .seconds(60)
 
@@ -165,7 +166,7 @@ final class ExportDesk: Sendable {
     }
 
     /// Sends a part of one file, piece by piece.
-    func read(_ part: Part, _ send: @escaping @Sendable (Data) async throws -> Void) async throws {
+    func read(_ part: Part, _ send: @escaping ExportPieceFrame.Sink) async throws {
         let path = state.withLock { state -> String? in
             guard let export = state.exports[part.id], export.manifests.indices.contains(part.family) else {
                 return nil
@@ -180,20 +181,19 @@ final class ExportDesk: Sendable {
             state.withLock { $0.table.endRead(part.id, now: HostClock.monotonic()) }
         }
         // A write waits for the reader to make room. A reader that is slow on purpose asks for little at a time.
-        try await withIdleDeadline(Self.stallMax) { [pacer] pulse in
+        try await withIdleDeadline(Self.stallMax) { [self] pulse in
             let file = try FilePieces(reading: path, from: part.offset)
             var left = part.length == 0 ? UInt64.max : part.length
-            // Used over and over: new zeros come as new pages from the system, which costs more than to read into them.
-            var data = Data()
             while left > 0 {
-                data.count = Int(min(UInt64(Self.pieceBytes), left))
-                let count = try data.withUnsafeMutableBytes { try file.read(into: $0) }
+                let piece = try ExportPieceFrame(capacity: Int(min(UInt64(Self.pieceBytes), left))) {
+                    try file.read(into: $0)
+                }
+                let count = piece.data.count
                 guard count > 0 else { break }
-                data.removeSubrange(count...)
-                try await send(data)
-                left -= UInt64(data.count)
+                try await send(piece)
+                left -= UInt64(count)
                 pulse.beat()
-                try await pacer.carry(data.count)
+                try await pacer.carry(count, receivers: state.withLock { $0.table.holders(of: part.id) })
             }
         }
     }

@@ -200,14 +200,17 @@ final class ExportFetch: Sendable {
     }
 
     private func peer(at address: String) throws -> Flotilla_V1_Peer.Client<Connection.Transport> {
+        Flotilla_V1_Peer.Client(wrapping: try connection(to: address).client)
+    }
+
+    private func connection(to address: String) throws -> Connection {
         guard let endpoint = Address(toCall: address) else { throw MoveObstacle(text: "\(address) is not an address") }
-        let connection = state.withLock { state -> Connection in
+        return state.withLock { state in
             if let known = state.connections[address] { return known }
             let made = Connection(endpoint, security: liveness.connections.security)
             state.connections[address] = made
             return made
         }
-        return Flotilla_V1_Peer.Client(wrapping: connection.client)
     }
 
     private func open(_ turn: UInt64, at address: String) async throws -> Input {
@@ -250,7 +253,7 @@ final class ExportFetch: Sendable {
         let path = path(part.place)
         if part.offset == 0 { try writeFile(path, []) }
         if part.offset < part.bytes {
-            try await peer(at: part.address).readExport(request, options: .flotilla()) { [self] response in
+            try await ExportPieceFrame.read(request, over: connection(to: part.address)) { [self] response in
                 let file = try FilePieces(writing: path, from: part.offset)
                 var sinceSynced = 0
                 for try await piece in response.messages {

@@ -63,12 +63,16 @@ final class TransferPacer: Sendable {
         return state.withLock { $0.pace }
     }
 
-    func note(leaving: Set<ShardID>) { state.withLock { $0.pace.leaving = leaving } }
+    func note(leaving: Set<ShardID>, priority: MovePriority) {
+        state.withLock { ($0.pace.leaving, $0.pace.priority) = (leaving, priority) }
+    }
 
     /// The fingerprints of a family that nobody changes. On a thread that may wait.
     ///
     /// - Parameter hasTime: it rests between slices, while others use the node.
-    func hashes(of family: FamilyID, in engine: any StorageEngine, hasTime: Bool) throws(EngineError) -> ShardHashes {
+    func hashes(
+        of family: FamilyID, in engine: any StorageEngine, hasTime: Bool, progress: (_ bytes: UInt64) -> Void = { _ in }
+    ) throws(EngineError) -> ShardHashes {
         var scan = ShardScan(family)
         let restsUntil = hasTime ? HostClock.monotonic() + TransferPace.restingMax : 0
         while !scan.isOver {
@@ -78,17 +82,18 @@ final class TransferPacer: Sendable {
                 defer { snapshot.close() }
                 try scan.readSlice(in: snapshot)
             }
+            progress(scan.bytesRead)
             let pace = pace
             guard pace.yields, HostClock.monotonic() < restsUntil else { continue }
-            SliceRest.take(after: SliceRest.threadTime - start, isCrowded: pace.isCrowded)
+            pace.rest.take(after: SliceRest.threadTime - start, isCrowded: pace.isCrowded)
         }
         return scan.hashes
     }
 
     /// So many bytes have gone through. Returns when the next ones may.
-    func carry(_ bytes: Int) async throws {
+    func carry(_ bytes: Int, receivers: Int = 1) async throws {
         look()
-        let wait = state.withLock { $0.pace.carry(UInt64(bytes), now: HostClock.monotonic()) }
+        let wait = state.withLock { $0.pace.carry(UInt64(bytes), receivers: receivers, now: HostClock.monotonic()) }
         if wait > 0 { try await Task.sleep(for: .milliseconds(Int64(wait))) }
     }
 

@@ -19,6 +19,7 @@ extension LocalGroup {
         let reader = GroupReader(node.layout, in: snapshot)
         status.logTimeMs = try reader.logTime()
         status.transfers = target.transfers
+        status.copySteps = source.meter.steps + target.meter.steps
         if status.role == .leader { status.hotKeys = hotKeys.now }
         var sizer: ShardSizer = ShardSizer(reader: reader, view: snapshot, engine: node.engine)
         for (shard, record) in try reader.records().sorted(by: { $0.key < $1.key }) where record.state != .gone {

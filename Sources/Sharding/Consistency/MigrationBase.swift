@@ -7,7 +7,7 @@ package import RaftLog
 /// A scan at any later log index gives them, because the shard's record sums up the changes since. The frozen shard's hashes
 /// follow from them without a scan.
 package struct MigrationBase: Sendable {
-    private let shard: ShardEpoch
+    package let shard: ShardEpoch
     /// A repair or a snapshot replaces the family, which makes the scan obsolete.
     private let family: FamilyID?
     /// `nil` if the rows are unreadable.
@@ -22,6 +22,15 @@ package struct MigrationBase: Sendable {
             guard error.isDamage else { throw error }
         }
         hashes?.remove(record.changed(under: shard.epoch))
+    }
+
+    /// Takes the hashes from an export of the reader's view, which has read every row.
+    package init?(_ shard: ShardEpoch, exportedAs contentHash: String, in reader: GroupReader) throws(EngineError) {
+        let sight = try SourceCall.Sight(shard, exportedAs: contentHash, in: reader)
+        guard let before = sight.hashesBefore(shard.epoch) else { return nil }
+        self.shard = shard
+        family = try reader.family(shard.shard)
+        hashes = before
     }
 
     /// A replica's statement about a migrating shard.

@@ -33,6 +33,8 @@ public enum ControllerCommand: Sendable, Equatable {
     case adoptState(ControllerReplicaState)
     /// Since cluster version 3.
     case changeAuth(AuthChange)
+    /// Since cluster version 4.
+    case setMovePriority(MovePriority)
 
     /// What a group says of a move.
     public enum MoveEvent: UInt8, Sendable {
@@ -108,6 +110,9 @@ public enum ControllerCommand: Sendable, Equatable {
         case .changeAuth(let change):
             writer.byte(19)
             change.encode(to: &writer)
+        case .setMovePriority(let priority):
+            writer.byte(20)
+            writer.byte(priority.rawValue)
         case .pin(let shard, let gid):
             writer.byte(14)
             writer.varint(shard.index)
@@ -185,6 +190,11 @@ public enum ControllerCommand: Sendable, Equatable {
         case 17: command = .activateVersion(try VersionActivation(from: &reader))
         case 18: command = .adoptState(try ControllerReplicaState(encoded: try reader.blob()))
         case 19: command = .changeAuth(try AuthChange(from: &reader))
+        case 20:
+            guard let priority = MovePriority(rawValue: try reader.byte()) else {
+                throw CodingError("controller command")
+            }
+            command = .setMovePriority(priority)
         default: throw CodingError("controller command")
         }
         try reader.finish()

@@ -127,6 +127,9 @@ public struct ControllerMachine: StateMachine {
         case .changeAuth:
             guard try !ClusterVersion(in: context).supports(.authentication) else { return nil }
             return .refused(ControllerRefusal(.precondition, "users and roles need cluster version 3"))
+        case .setMovePriority:
+            guard try !ClusterVersion(in: context).supports(.movePriority) else { return nil }
+            return .refused(ControllerRefusal(.precondition, "a migration priority needs cluster version 4"))
         default: return nil
         }
         return map.map(Reply.map) ?? .refused(ControllerRefusal(.busy, "the controller has no shard map yet"))
@@ -245,6 +248,7 @@ public struct ControllerMachine: StateMachine {
         case .pin(let shard, let gid): try next.pin(shard, to: gid)
         case .unpin(let shards): try next.map.unpin(shards, isHeld: isHeld)
         case .weigh(let weights): try next.map.weigh(weights, isHeld: isHeld)
+        case .setMovePriority(let priority): next.map.movePriority = priority
         case .hold(let id, let holder, let lasts): try next.hold(id, holder, lasts: lasts, at: now)
         case .prolong(let id, let lasts): try next.prolong(id, lasts: lasts, at: now)
         case .release(let id): try next.release(id)

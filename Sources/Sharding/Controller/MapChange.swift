@@ -5,6 +5,7 @@ public enum MapChange: Sendable, Equatable {
     case group(GroupID, GroupEvent)
     /// The same has become of all of these, which are in order.
     case shards([ShardID], ShardEvent)
+    case movePriority(MovePriority)
 
     public enum GroupEvent: Sendable, Hashable {
         case joined([String])
@@ -52,6 +53,7 @@ extension ShardMap {
         for (event, shards) in events.sorted(by: { ($0.value[0], "\($0.key)") < ($1.value[0], "\($1.key)") }) {
             changes.append(.shards(shards, event))
         }
+        if movePriority != before.movePriority { changes.append(.movePriority(movePriority)) }
         return changes
     }
 

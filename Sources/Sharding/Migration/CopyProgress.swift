@@ -30,6 +30,8 @@ struct CopyProgress: Sendable {
     private(set) var through: LogIndex = 0
     /// Bytes that the source had changed when the last round began.
     private var bytes: UInt64 = 0
+    /// The changes that the last round copied.
+    private var lastRoundBytes: UInt64 = 0
     private var bytesAllowed: UInt64?
     /// Rounds in which writers were slowed as far as they may be.
     private var slowestRounds = 0
@@ -49,8 +51,13 @@ struct CopyProgress: Sendable {
 
     func isEnough(for prepared: PreparedShard) -> Bool {
         guard rounds > 0 else { return false }
-        return left(for: prepared) <= limits.bytesLeftMax || slowestRounds >= Self.slowestRoundsMax
+        let left = left(for: prepared)
+        // The last changes are copied during the freeze, so rounds continue while they still shrink quickly.
+        let shrinks = left > limits.bytesLeftMax / 8 && left <= lastRoundBytes / 2 && !usesAllowance(left)
+        return left <= limits.bytesLeftMax && !shrinks || slowestRounds >= Self.slowestRoundsMax
     }
+
+    private func usesAllowance(_ written: UInt64) -> Bool { bytesAllowed.map { written >= $0 / 4 * 3 } ?? false }
 
     var mayPrepareAgain: Bool { returns < Self.returnsMax }
     var preparedAgain: Self {
@@ -63,7 +70,8 @@ struct CopyProgress: Sendable {
     mutating func begin(_ prepared: PreparedShard) {
         if rounds > 0 {
             let left = left(for: prepared)
-            let isUsedUp = bytesAllowed.map { left >= $0 / 4 * 3 } ?? false
+            lastRoundBytes = left
+            let isUsedUp = usesAllowance(left)
             bytesAllowed = max(limits.bytesAllowedMin, min(bytesAllowed ?? left, left) / (isUsedUp ? 4 : 2))
             if bytesAllowed == limits.bytesAllowedMin { slowestRounds += 1 }
         }

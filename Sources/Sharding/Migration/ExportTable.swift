@@ -119,6 +119,9 @@ public struct ExportTable: Sendable {
         return .make
     }
 
+    /// The receivers that have an export open.
+    public func holders(of number: UInt64) -> Int { exports[number]?.holders ?? 0 }
+
     /// Before `open`: exports whose place this one takes, and whose files go. A whole one is asked for once nobody who gets on
     /// reads an earlier one any more.
     public mutating func makeWay(for subject: Subject) -> [UInt64] {

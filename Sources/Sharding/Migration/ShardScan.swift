@@ -8,6 +8,7 @@ public struct ShardScan: Sendable {
     /// `nil`: all is read.
     private var next: [UInt8]? = []
     public private(set) var hashes = ShardHashes()
+    public private(set) var bytesRead: UInt64 = 0
 
     public init(_ family: FamilyID, sliceBytes: Int = 4 << 20) {
         self.family = family
@@ -27,5 +28,6 @@ public struct ShardScan: Sendable {
             return rest == nil
         }
         (hashes, next) = (found, rest)
+        bytesRead += UInt64(bytes)
     }
 }

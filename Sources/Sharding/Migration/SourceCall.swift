@@ -8,8 +8,8 @@ public import RaftLog
 ///     freeze   ─> propose ─> look (or scan) ─> frozen       it serves, and its hashes aren't known ─> refused
 ///     collect  ─> look ─> scan ─> propose ─> done          rejected ─> propose ─> done
 ///
-/// From cluster version 3 on, a quorum of replicas confirms the hashes twice: by scans before the first copy is made, and
-/// without a scan after the freeze.
+/// From cluster version 3 on, a quorum of replicas confirms the hashes before the freeze and after it. Neither needs a scan,
+/// because the replicas have scanned the shard to confirm its export.
 public struct SourceCall: Sendable {
     public enum Step: Sendable, Equatable {
         /// Answer with `stepped` or `outOfStep`.
@@ -151,9 +151,11 @@ public struct SourceCall: Sendable {
         case (.sizing, .confirmed(let hashes)):
             desk.keep(hashes, of: shard)
             return .look(shard.shard)
-        case (.sizing, .looked(let sight)):
+        case (.sizing(let pace), .looked(let sight)):
             guard let record = sight.record, record.isMoving(under: shard.epoch) else { return notMoving }
-            if needsQuorum, desk.hashes(shard) == nil { return .confirm(shard, isFrozen: false, at: sight.applied) }
+            if needsQuorum, pace.needsHashes || record.state != .serving, desk.hashes(shard) == nil {
+                return .confirm(shard, isFrozen: false, at: sight.applied)
+            }
             if let before = sight.hashesBefore(shard.epoch) {
                 desk.keep(before, of: shard)
                 // A scan takes its time, in which more was written.

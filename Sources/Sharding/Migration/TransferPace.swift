@@ -1,3 +1,4 @@
+package import Engines
 public import FlotillaTelemetry
 public import Keyspace
 public import RaftLog
@@ -10,9 +11,7 @@ public import RaftLog
 ///
 /// Those who use a shard that is leaving aren't others: whatever they write while its copy waits has to follow it.
 public struct TransferPace: Sendable {
-    /// Bytes a second that transfers get whatever others feel, so that they come to an end.
-    public static let rateMin: UInt64 = 16 << 20
-    /// Bytes a second at most, where others use the node and the machine is crowded: they wait hardly longer, and get less done.
+    /// Bytes per second at low priority, while clients use the node and no core is idle.
     public static let crowdedRateMax: UInt64 = 128 << 20
     /// An export or a scan that has taken so long rests no more: whoever waits for it gives up after ten minutes.
     public static let restingMax: Milliseconds = 120_000
@@ -25,6 +24,8 @@ public struct TransferPace: Sendable {
     private static let slack = 2_000_000.0
     /// Longer than that nobody waits at once; in milliseconds.
     private static let waitMax: Milliseconds = 1_000
+    /// A transfer that an fsync or the scheduler has delayed may make up for so many milliseconds.
+    private static let creditMax: Double = 20
 
     /// One kind of thing that others wait for.
     private struct Measure: Sendable {
@@ -33,12 +34,15 @@ public struct TransferPace: Sendable {
         private var usual: Double?
         /// Enough have waited since the last look to judge by.
         private(set) var isWaitedFor = false
+        /// The quantile of the last interval that had any waits, in nanoseconds.
+        private(set) var latest: Double = 0
 
         /// Whether it takes too long since the last look.
         mutating func isSlow(_ total: DurationHistogram, isBusy: Bool) -> Bool {
             defer { last = total }
             guard let last else { return false }
             let since = total.since(last)
+            latest = since.quantile(quantile) ?? latest
             isWaitedFor = since.count >= countMin
             guard isWaitedFor, let now = since.quantile(quantile) else { return false }
             guard isBusy, let usual else {
@@ -73,6 +77,25 @@ public struct TransferPace: Sendable {
     /// Shards that are on their way to another group.
     public var leaving: Set<ShardID> = []
 
+    public var priority: MovePriority = .normal {
+        didSet { if priority != oldValue { rate = nil } }
+    }
+
+    /// The bytes per second that transfers keep, however much they delay clients.
+    public var rateMin: UInt64 { priority == .low ? 16 << 20 : 64 << 20 }
+
+    /// The pause of bulk work while clients use the node.
+    package var rest: SliceRest {
+        switch priority {
+        case .low: .long
+        case .normal: .short
+        case .high: .none
+        }
+    }
+
+    /// How long a cutover may hold back the group's client writes. It needs four fsyncs and six round trips.
+    package var cutoverHold: Milliseconds { priority == .low ? 0 : 30 + Milliseconds(5 * syncs.latest / 1e6) }
+
     /// The machine has no processor time to spare.
     public var isCrowded = false
 
@@ -103,10 +126,10 @@ public struct TransferPace: Sendable {
         let areSyncsSlow = self.syncs.isSlow(syncs, isBusy: isBusy)
         let took = since == 0 ? 0 : carried * 1000 / since
         (lookedAt, carried) = (now, 0)
-        if servesOnlyLeaving {
+        if servesOnlyLeaving || priority == .high {
             rate = nil
         } else if areRequestsSlow || areSyncsSlow {
-            rate = max(Self.rateMin, min(rate ?? .max, took) / 2)
+            rate = max(rateMin, min(rate ?? .max, took) / 2)
         } else if let limit = rate {
             // Where less comes than is allowed, nothing needs a limit.
             rate = took < limit / 2 ? nil : limit + limit / 4
@@ -114,10 +137,13 @@ public struct TransferPace: Sendable {
     }
 
     /// So many bytes have gone through. How many milliseconds to wait before the next ones.
-    public mutating func carry(_ bytes: UInt64, now: Milliseconds) -> Milliseconds {
-        carried += bytes
-        let rate = isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate
-        freeAt = Self.end(of: bytes, after: freeAt, at: rate, now: now)
+    ///
+    /// - Parameter receivers: how many replicas read the same export. Each gets the whole rate, but they share the limit.
+    public mutating func carry(_ bytes: UInt64, receivers: Int = 1, now: Milliseconds) -> Milliseconds {
+        let share = bytes / UInt64(max(1, receivers))
+        carried += share
+        let rate = priority == .low && isCrowded && yields ? min(rate ?? .max, Self.crowdedRateMax) : rate
+        freeAt = Self.end(of: share, after: freeAt, at: rate, credit: Self.creditMax, now: now)
         return max(
             waitByLimit(bytes, now: now), Milliseconds(max(0, min(Double(Self.waitMax), freeAt - Double(now)))))
     }
@@ -134,7 +160,9 @@ public struct TransferPace: Sendable {
     }
 
     /// A wait is of whole milliseconds, and what it has lacked or had too much is made up for.
-    private static func end(of bytes: UInt64, after last: Double, at rate: UInt64?, now: Milliseconds) -> Double {
-        rate.map { max(last, Double(now) - 1) + Double(bytes) * 1000 / Double($0) } ?? 0
+    private static func end(
+        of bytes: UInt64, after last: Double, at rate: UInt64?, credit: Double = 1, now: Milliseconds
+    ) -> Double {
+        rate.map { max(last, Double(now) - credit) + Double(bytes) * 1000 / Double($0) } ?? 0
     }
 }

@@ -59,7 +59,10 @@ extension World {
             stage(order, on: node, then: then)
         case .openExport(let shard, let party, let isWhole):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
-            try openExport(shard, isWhole: isWhole, on: node, then: then)
+            try openExport(shard, isWhole: isWhole, on: node) { world, result in
+                guard case .success(.export(let offer)) = result else { return try then(&world, result) }
+                try world.confirmExport(offer, of: shard, on: node, then: then)
+            }
         case .changes(let shard, let party, let index, let row):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
             view(on: node, otherwise: then) { world, reader in
@@ -279,6 +282,21 @@ extension World {
         }
     }
 
+    /// A quorum confirms the export of a shard that is still served.
+    private mutating func confirmExport(
+        _ offer: ExportOffer, of shard: ShardEpoch, on node: Int, then: @escaping PeerContinuation
+    ) throws {
+        let record = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.shards[shard.shard]
+        guard record?.state == .serving, record?.tracking?.epoch == shard.epoch, try comparesReplicas(node) else {
+            return try then(&self, .success(.export(offer)))
+        }
+        try confirm(shard, isFrozen: false, at: offer.through, on: node) { world, result in
+            guard case .failure(let error) = result else { return try then(&world, .success(.export(offer))) }
+            if world.nodes[node].desks.exports.close(offer.id) { world.nodes[node].desks.files[offer.id] = nil }
+            try then(&world, .failure(PeerFailure(error)))
+        }
+    }
+
     private mutating func makeExport(
         _ id: UInt64, of shard: ShardEpoch, _ reader: GroupReader, on node: Int
     ) throws {
@@ -302,8 +320,12 @@ extension World {
             }
             file.offer.contentHash = hash.description
             file.offer.count = file.rows.count
-            nodes[node].desks.source.learn(
-                try SourceCall.Sight(shard, exportedAs: hash.description, in: reader), of: shard)
+            if try !comparesReplicas(node) {
+                nodes[node].desks.source.learn(
+                    try SourceCall.Sight(shard, exportedAs: hash.description, in: reader), of: shard)
+            } else if let base = try MigrationBase(shard, exportedAs: hash.description, in: reader) {
+                nodes[node].desks.consistency.bases[shard.shard] = base
+            }
             // Where there is one shard, nobody else uses the node.
             if knobs.shardCount == 1, try reader.frozen(shard) == nil {
                 let size = UInt64(file.rows.reduce(0) { $0 + $1.key.count + $1.value.count })

@@ -26,6 +26,7 @@ struct ConfigOutput: Encodable {
     var groups: [String: [String]]
     var shards: [GroupID]
     var moves: [Move]
+    var movePriority: String
     /// Each group's part of the shards; 1 unless it was changed.
     var weights: [String: Double]
     /// Shards that balancing leaves where they are.
@@ -45,6 +46,7 @@ struct ConfigOutput: Encodable {
             groups["\(gid)"] = group.addresses
             weights["\(gid)"] = Double(group.weight.rawValue) / 1_000
         }
+        movePriority = map.movePriority.name
         pinned = map.pinned.sorted()
         shards = map.shards.map(\.gid)
         leaving = map.groups.filter(\.value.isLeaving).keys.sorted()

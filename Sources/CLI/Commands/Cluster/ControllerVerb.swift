@@ -13,7 +13,7 @@ struct ControllerVerb: AsyncParsableCommand {
         subcommands: [
             Serve.self, ControllerTransferLeaderCommand.self, Join.self, Leave.self, Move.self, Pin.self, Unpin.self,
             Weight.self, Drain.self, GiveUp.self,
-            Rebalance.self, Moves.self, Query.self, History.self, Plan.self, Status.self,
+            Rebalance.self, Moves.self, MovePriorityCommand.self, Query.self, History.self, Plan.self, Status.self,
         ])
 
     struct Serve: AsyncParsableCommand {
@@ -100,17 +100,22 @@ struct ControllerVerb: AsyncParsableCommand {
                 node responds.
 
                 Example:
-                  flotilla controller move 5 101
+                  flotilla controller move 5 101 --wait
                 """)
         @OptionGroup var cluster: ClusterOptions
         @Argument var shard: ShardID
         @Argument(help: "The target group. Omit with --abort or --force-abort.") var gid: GroupID?
+        @Flag(help: "Wait until the migration ends, and print its progress. Ctrl-C does not abort it.") var wait: Bool =
+            false
         @Flag(help: "Abort the migration if the target has not activated the shard.") var abort = false
         @Flag(help: "Abort a migration whose target is permanently lost.") var forceAbort = false
         @Flag(help: "Accept losing data that only the target has: the whole shard, if the source has deleted its copy.")
         var acceptLoss = false
 
         func validate() throws {
+            if wait && (abort || forceAbort) {
+                throw ValidationError("--wait does not apply to an abort; leave it out.")
+            }
             if abort && forceAbort { throw ValidationError("Give --abort or --force-abort, not both.") }
             if forceAbort && !acceptLoss {
                 throw ValidationError(
@@ -129,8 +134,17 @@ struct ControllerVerb: AsyncParsableCommand {
             }
         }
 
+        private func moveAndWait(to gid: GroupID) async throws {
+            let client = cluster.makeController()
+            let started = try await report { () throws(ClientError) in try await client.move(shard: shard, to: gid) }
+            let config = try await MoveWaiter(cluster: cluster, shard: shard, target: gid).wait(from: started, client)
+            if cluster.format == .json { return try confirmJSON(ConfigOutput(config)) }
+            try StandardOutput.confirm("OK, config \(config.map.number); shard \(shard) is in group \(gid)")
+        }
+
         func run() async throws {
             let (shard, forceAbort) = (shard, forceAbort)
+            if let gid, wait { return try await moveAndWait(to: gid) }
             if let gid {
                 return try await change { (client) throws(ClientError) in
                     try await client.move(shard: shard, to: gid)

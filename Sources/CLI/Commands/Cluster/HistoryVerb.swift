@@ -62,6 +62,7 @@ private struct VersionOutput: Encodable {
 extension MapChange {
     fileprivate var words: String {
         switch self {
+        case .movePriority(let priority): "the migration priority is \(priority.name)"
         case .group(let gid, let event): "group \(gid) \(event.words)"
         case .shards(let shards, let event):
             "\(shards.count == 1 ? "shard" : "shards") \(numberRanges(shards.map(\.index))): \(event.words)"

@@ -70,8 +70,10 @@ private struct MovesOutput: Encodable {
 
     var moves: [Move]
     var arrived: [Arrived]
+    var priority: String
 
     init(_ map: ShardMap, _ nodes: [AskedNode], last: Int) {
+        priority = map.movePriority.name
         let statuses = nodes.compactMap(\.status)
         moves = map.moves.map { shard, move in
             var row = Move(
@@ -123,6 +125,7 @@ private struct MovesOutput: Encodable {
                     ]
                 })
         }
+        if !moves.isEmpty || priority != MovePriority.normal.name { text += "priority: \(priority)\n" }
         guard !arrived.isEmpty else { return text }
         return text + "\n"
             + tableText(

@@ -152,6 +152,19 @@ public enum Flotilla_V1_Controller: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "SetMovePriority" metadata.
+        public enum SetMovePriority: Sendable {
+            /// Request type for "SetMovePriority".
+            public typealias Input = Flotilla_V1_SetMovePriorityRequest
+            /// Response type for "SetMovePriority".
+            public typealias Output = Flotilla_V1_ConfigResponse
+            /// Descriptor for "SetMovePriority".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Controller"),
+                method: "SetMovePriority",
+                type: .unary
+            )
+        }
         /// Namespace for "Hold" metadata.
         public enum Hold: Sendable {
             /// Request type for "Hold".
@@ -203,6 +216,7 @@ public enum Flotilla_V1_Controller: Sendable {
             Pin.descriptor,
             Unpin.descriptor,
             Weigh.descriptor,
+            SetMovePriority.descriptor,
             Hold.descriptor,
             Release.descriptor,
             Cluster.descriptor
@@ -394,6 +408,24 @@ extension Flotilla_V1_Controller {
         /// - Returns: A streaming response of `Flotilla_V1_ConfigResponse` messages.
         func weigh(
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_WeighRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse>
+
+        /// Handle the "SetMovePriority" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_SetMovePriorityRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_ConfigResponse` messages.
+        func setMovePriority(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_SetMovePriorityRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse>
 
@@ -621,6 +653,24 @@ extension Flotilla_V1_Controller {
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>
 
+        /// Handle the "SetMovePriority" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetMovePriorityRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_ConfigResponse` message.
+        func setMovePriority(
+            request: GRPCCore.ServerRequest<Flotilla_V1_SetMovePriorityRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>
+
         /// Handle the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -843,6 +893,24 @@ extension Flotilla_V1_Controller {
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_ConfigResponse
 
+        /// Handle the "SetMovePriority" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_SetMovePriorityRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_ConfigResponse` to respond with.
+        func setMovePriority(
+            request: Flotilla_V1_SetMovePriorityRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_ConfigResponse
+
         /// Handle the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -1010,6 +1078,17 @@ extension Flotilla_V1_Controller.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Flotilla_V1_Controller.Method.SetMovePriority.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_SetMovePriorityRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ConfigResponse>(),
+            handler: { request, context in
+                try await self.setMovePriority(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Flotilla_V1_Controller.Method.Hold.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HoldRequest>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ConfigResponse>(),
@@ -1152,6 +1231,17 @@ extension Flotilla_V1_Controller.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse> {
         let response = try await self.weigh(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func setMovePriority(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_SetMovePriorityRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse> {
+        let response = try await self.setMovePriority(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -1318,6 +1408,19 @@ extension Flotilla_V1_Controller.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>(
             message: try await self.weigh(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func setMovePriority(
+        request: GRPCCore.ServerRequest<Flotilla_V1_SetMovePriorityRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>(
+            message: try await self.setMovePriority(
                 request: request.message,
                 context: context
             ),
@@ -1584,6 +1687,29 @@ extension Flotilla_V1_Controller {
         func weigh<Result>(
             request: GRPCCore.ClientRequest<Flotilla_V1_WeighRequest>,
             serializer: some GRPCCore.MessageSerializer<Flotilla_V1_WeighRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "SetMovePriority" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetMovePriorityRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SetMovePriorityRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ConfigResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func setMovePriority<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SetMovePriorityRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SetMovePriorityRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result
@@ -1996,6 +2122,40 @@ extension Flotilla_V1_Controller {
             )
         }
 
+        /// Call the "SetMovePriority" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetMovePriorityRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SetMovePriorityRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ConfigResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func setMovePriority<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SetMovePriorityRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SetMovePriorityRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Controller.Method.SetMovePriority.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
         /// Call the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -2364,6 +2524,35 @@ extension Flotilla_V1_Controller.ClientProtocol {
         try await self.weigh(
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_WeighRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ConfigResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SetMovePriority" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_SetMovePriorityRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func setMovePriority<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_SetMovePriorityRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.setMovePriority(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SetMovePriorityRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ConfigResponse>(),
             options: options,
             onResponse: handleResponse
@@ -2762,6 +2951,39 @@ extension Flotilla_V1_Controller.ClientProtocol {
             metadata: metadata
         )
         return try await self.weigh(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SetMovePriority" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Sets the priority of all running and future migrations. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func setMovePriority<Result>(
+        _ message: Flotilla_V1_SetMovePriorityRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_SetMovePriorityRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.setMovePriority(
             request: request,
             options: options,
             onResponse: handleResponse

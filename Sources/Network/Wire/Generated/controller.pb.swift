@@ -27,6 +27,49 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
+/// How migrations share a node with its clients.
+public nonisolated enum Flotilla_V1_MovePriority: SwiftProtobuf.Enum, Swift.CaseIterable {
+  public typealias RawValue = Int
+  case unspecified // = 0
+  case low // = 1
+  case normal // = 2
+  case high // = 3
+  case UNRECOGNIZED(Int)
+
+  public init() {
+    self = .unspecified
+  }
+
+  public init?(rawValue: Int) {
+    switch rawValue {
+    case 0: self = .unspecified
+    case 1: self = .low
+    case 2: self = .normal
+    case 3: self = .high
+    default: self = .UNRECOGNIZED(rawValue)
+    }
+  }
+
+  public var rawValue: Int {
+    switch self {
+    case .unspecified: return 0
+    case .low: return 1
+    case .normal: return 2
+    case .high: return 3
+    case .UNRECOGNIZED(let i): return i
+    }
+  }
+
+  // The compiler won't synthesize support with the UNRECOGNIZED case.
+  public static let allCases: [Flotilla_V1_MovePriority] = [
+    .unspecified,
+    .low,
+    .normal,
+    .high,
+  ]
+
+}
+
 public nonisolated enum Flotilla_V1_MovePhase: SwiftProtobuf.Enum, Swift.CaseIterable {
   public typealias RawValue = Int
   case unspecified // = 0
@@ -282,6 +325,20 @@ public nonisolated struct Flotilla_V1_GroupWeight: Sendable {
   public init() {}
 }
 
+public nonisolated struct Flotilla_V1_SetMovePriorityRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var requestID: Data = Data()
+
+  public var priority: Flotilla_V1_MovePriority = .unspecified
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Flotilla_V1_QueryRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -420,88 +477,90 @@ public nonisolated struct Flotilla_V1_MoveHold: Sendable {
   public init() {}
 }
 
-public nonisolated struct Flotilla_V1_Config: Sendable {
+public nonisolated struct Flotilla_V1_Config: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  public var number: UInt64 = 0
+  public var number: UInt64 {
+    get {_storage._number}
+    set {_uniqueStorage()._number = newValue}
+  }
 
-  public var shardCount: UInt32 = 0
+  public var shardCount: UInt32 {
+    get {_storage._shardCount}
+    set {_uniqueStorage()._shardCount = newValue}
+  }
 
-  public var groups: [Flotilla_V1_GroupAddresses] = []
+  public var groups: [Flotilla_V1_GroupAddresses] {
+    get {_storage._groups}
+    set {_uniqueStorage()._groups = newValue}
+  }
 
   /// The gid that serves each shard; 0 means none.
-  public var shards: [UInt64] = []
+  public var shards: [UInt64] {
+    get {_storage._shards}
+    set {_uniqueStorage()._shards = newValue}
+  }
 
   /// The epoch under which it serves.
-  public var epochs: [UInt64] = []
+  public var epochs: [UInt64] {
+    get {_storage._epochs}
+    set {_uniqueStorage()._epochs = newValue}
+  }
 
-  public var moves: [Flotilla_V1_MoveRow] = []
+  public var moves: [Flotilla_V1_MoveRow] {
+    get {_storage._moves}
+    set {_uniqueStorage()._moves = newValue}
+  }
 
-  public var clusterID: Data = Data()
+  public var clusterID: Data {
+    get {_storage._clusterID}
+    set {_uniqueStorage()._clusterID = newValue}
+  }
 
   /// Only in the newest config, while moves are held.
   public var hold: Flotilla_V1_MoveHold {
-    get {_hold ?? Flotilla_V1_MoveHold()}
-    set {_hold = newValue}
+    get {_storage._hold ?? Flotilla_V1_MoveHold()}
+    set {_uniqueStorage()._hold = newValue}
   }
   /// Returns true if `hold` has been explicitly set.
-  public var hasHold: Bool {self._hold != nil}
+  public var hasHold: Bool {_storage._hold != nil}
   /// Clears the value of `hold`. Subsequent reads from it will return its default value.
-  public mutating func clearHold() {self._hold = nil}
+  public mutating func clearHold() {_uniqueStorage()._hold = nil}
 
   /// Shards of which no other group has anything: one that their own hasn't got either begins empty.
-  public var blank: [UInt32] = []
+  public var blank: [UInt32] {
+    get {_storage._blank}
+    set {_uniqueStorage()._blank = newValue}
+  }
 
   /// Shards that balancing leaves where they are.
-  public var pinned: [UInt32] = []
+  public var pinned: [UInt32] {
+    get {_storage._pinned}
+    set {_uniqueStorage()._pinned = newValue}
+  }
 
   /// When the controller's log made this config, in Unix milliseconds. Absent in answers to changes, and where it isn't known.
   public var changedAtMs: UInt64 {
-    get {_changedAtMs ?? 0}
-    set {_changedAtMs = newValue}
+    get {_storage._changedAtMs ?? 0}
+    set {_uniqueStorage()._changedAtMs = newValue}
   }
   /// Returns true if `changedAtMs` has been explicitly set.
-  public var hasChangedAtMs: Bool {self._changedAtMs != nil}
+  public var hasChangedAtMs: Bool {_storage._changedAtMs != nil}
   /// Clears the value of `changedAtMs`. Subsequent reads from it will return its default value.
-  public mutating func clearChangedAtMs() {self._changedAtMs = nil}
+  public mutating func clearChangedAtMs() {_uniqueStorage()._changedAtMs = nil}
 
   /// By shard: the epoch at which a lost shard started empty in another group. Older copies are void.
-  public var resetEpochs: Dictionary<UInt32,UInt64> = [:]
-
-  public var unknownFields = SwiftProtobuf.UnknownStorage()
-
-  public init() {}
-
-  fileprivate var _hold: Flotilla_V1_MoveHold? = nil
-  fileprivate var _changedAtMs: UInt64? = nil
-}
-
-public nonisolated struct Flotilla_V1_ConfigResponse: @unchecked Sendable {
-  // SwiftProtobuf.Message conformance is added in an extension below. See the
-  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
-  // methods supported on all messages.
-
-  public var config: Flotilla_V1_Config {
-    get {_storage._config ?? Flotilla_V1_Config()}
-    set {_uniqueStorage()._config = newValue}
-  }
-  /// Returns true if `config` has been explicitly set.
-  public var hasConfig: Bool {_storage._config != nil}
-  /// Clears the value of `config`. Subsequent reads from it will return its default value.
-  public mutating func clearConfig() {_uniqueStorage()._config = nil}
-
-  /// Where the controller's members are, for whoever asks again once those that it was told have been replaced.
-  public var controllers: [String] {
-    get {_storage._controllers}
-    set {_uniqueStorage()._controllers = newValue}
+  public var resetEpochs: Dictionary<UInt32,UInt64> {
+    get {_storage._resetEpochs}
+    set {_uniqueStorage()._resetEpochs = newValue}
   }
 
-  /// The controller has not verified this map. Clients may route by it; groups must not act on it.
-  public var unverified: Bool {
-    get {_storage._unverified}
-    set {_uniqueStorage()._unverified = newValue}
+  /// Unspecified means normal.
+  public var movePriority: Flotilla_V1_MovePriority {
+    get {_storage._movePriority}
+    set {_uniqueStorage()._movePriority = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -509,6 +568,33 @@ public nonisolated struct Flotilla_V1_ConfigResponse: @unchecked Sendable {
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Flotilla_V1_ConfigResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var config: Flotilla_V1_Config {
+    get {_config ?? Flotilla_V1_Config()}
+    set {_config = newValue}
+  }
+  /// Returns true if `config` has been explicitly set.
+  public var hasConfig: Bool {self._config != nil}
+  /// Clears the value of `config`. Subsequent reads from it will return its default value.
+  public mutating func clearConfig() {self._config = nil}
+
+  /// Where the controller's members are, for whoever asks again once those that it was told have been replaced.
+  public var controllers: [String] = []
+
+  /// The controller has not verified this map. Clients may route by it; groups must not act on it.
+  public var unverified: Bool = false
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _config: Flotilla_V1_Config? = nil
 }
 
 public nonisolated struct Flotilla_V1_ReportMoveRequest: Sendable {
@@ -596,6 +682,10 @@ public nonisolated struct Flotilla_V1_ClusterResponse: Sendable {
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "flotilla.v1"
+
+nonisolated extension Flotilla_V1_MovePriority: SwiftProtobuf._ProtoNameProviding {
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0MOVE_PRIORITY_UNSPECIFIED\0\u{1}MOVE_PRIORITY_LOW\0\u{1}MOVE_PRIORITY_NORMAL\0\u{1}MOVE_PRIORITY_HIGH\0")
+}
 
 nonisolated extension Flotilla_V1_MovePhase: SwiftProtobuf._ProtoNameProviding {
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{2}\0MOVE_PHASE_UNSPECIFIED\0\u{1}MOVE_PHASE_MOVING\0\u{1}MOVE_PHASE_COLLECTING\0\u{1}MOVE_PHASE_REJECTED\0\u{1}MOVE_PHASE_ABORTING\0")
@@ -944,6 +1034,41 @@ nonisolated extension Flotilla_V1_GroupWeight: SwiftProtobuf.Message, SwiftProto
   }
 }
 
+nonisolated extension Flotilla_V1_SetMovePriorityRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SetMovePriorityRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{1}priority\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.requestID) }()
+      case 2: try { try decoder.decodeSingularEnumField(value: &self.priority) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.requestID.isEmpty {
+      try visitor.visitSingularBytesField(value: self.requestID, fieldNumber: 1)
+    }
+    if self.priority != .unspecified {
+      try visitor.visitSingularEnumField(value: self.priority, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_SetMovePriorityRequest, rhs: Flotilla_V1_SetMovePriorityRequest) -> Bool {
+    if lhs.requestID != rhs.requestID {return false}
+    if lhs.priority != rhs.priority {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".QueryRequest"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}newer_than\0\u{3}wait_ms\0\u{1}stale\0\u{1}yields\0")
@@ -1220,101 +1345,22 @@ nonisolated extension Flotilla_V1_MoveHold: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Config"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0")
-
-  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
-      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.shardCount) }()
-      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.groups) }()
-      case 4: try { try decoder.decodeRepeatedUInt64Field(value: &self.shards) }()
-      case 5: try { try decoder.decodeRepeatedUInt64Field(value: &self.epochs) }()
-      case 6: try { try decoder.decodeRepeatedMessageField(value: &self.moves) }()
-      case 7: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
-      case 8: try { try decoder.decodeSingularMessageField(value: &self._hold) }()
-      case 9: try { try decoder.decodeRepeatedUInt32Field(value: &self.blank) }()
-      case 10: try { try decoder.decodeRepeatedUInt32Field(value: &self.pinned) }()
-      case 11: try { try decoder.decodeSingularUInt64Field(value: &self._changedAtMs) }()
-      case 12: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: &self.resetEpochs) }()
-      default: break
-      }
-    }
-  }
-
-  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if self.number != 0 {
-      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 1)
-    }
-    if self.shardCount != 0 {
-      try visitor.visitSingularUInt32Field(value: self.shardCount, fieldNumber: 2)
-    }
-    if !self.groups.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.groups, fieldNumber: 3)
-    }
-    if !self.shards.isEmpty {
-      try visitor.visitPackedUInt64Field(value: self.shards, fieldNumber: 4)
-    }
-    if !self.epochs.isEmpty {
-      try visitor.visitPackedUInt64Field(value: self.epochs, fieldNumber: 5)
-    }
-    if !self.moves.isEmpty {
-      try visitor.visitRepeatedMessageField(value: self.moves, fieldNumber: 6)
-    }
-    if !self.clusterID.isEmpty {
-      try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 7)
-    }
-    try { if let v = self._hold {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
-    } }()
-    if !self.blank.isEmpty {
-      try visitor.visitPackedUInt32Field(value: self.blank, fieldNumber: 9)
-    }
-    if !self.pinned.isEmpty {
-      try visitor.visitPackedUInt32Field(value: self.pinned, fieldNumber: 10)
-    }
-    try { if let v = self._changedAtMs {
-      try visitor.visitSingularUInt64Field(value: v, fieldNumber: 11)
-    } }()
-    if !self.resetEpochs.isEmpty {
-      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: self.resetEpochs, fieldNumber: 12)
-    }
-    try unknownFields.traverse(visitor: &visitor)
-  }
-
-  public static func ==(lhs: Flotilla_V1_Config, rhs: Flotilla_V1_Config) -> Bool {
-    if lhs.number != rhs.number {return false}
-    if lhs.shardCount != rhs.shardCount {return false}
-    if lhs.groups != rhs.groups {return false}
-    if lhs.shards != rhs.shards {return false}
-    if lhs.epochs != rhs.epochs {return false}
-    if lhs.moves != rhs.moves {return false}
-    if lhs.clusterID != rhs.clusterID {return false}
-    if lhs._hold != rhs._hold {return false}
-    if lhs.blank != rhs.blank {return false}
-    if lhs.pinned != rhs.pinned {return false}
-    if lhs._changedAtMs != rhs._changedAtMs {return false}
-    if lhs.resetEpochs != rhs.resetEpochs {return false}
-    if lhs.unknownFields != rhs.unknownFields {return false}
-    return true
-  }
-}
-
-nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
-  public static let protoMessageName: String = _protobuf_package + ".ConfigResponse"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}config\0\u{1}controllers\0\u{1}unverified\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0\u{3}move_priority\0")
 
   fileprivate class _StorageClass {
-    var _config: Flotilla_V1_Config? = nil
-    var _controllers: [String] = []
-    var _unverified: Bool = false
+    var _number: UInt64 = 0
+    var _shardCount: UInt32 = 0
+    var _groups: [Flotilla_V1_GroupAddresses] = []
+    var _shards: [UInt64] = []
+    var _epochs: [UInt64] = []
+    var _moves: [Flotilla_V1_MoveRow] = []
+    var _clusterID: Data = Data()
+    var _hold: Flotilla_V1_MoveHold? = nil
+    var _blank: [UInt32] = []
+    var _pinned: [UInt32] = []
+    var _changedAtMs: UInt64? = nil
+    var _resetEpochs: Dictionary<UInt32,UInt64> = [:]
+    var _movePriority: Flotilla_V1_MovePriority = .unspecified
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1325,9 +1371,19 @@ nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftPr
     private init() {}
 
     init(copying source: _StorageClass) {
-      _config = source._config
-      _controllers = source._controllers
-      _unverified = source._unverified
+      _number = source._number
+      _shardCount = source._shardCount
+      _groups = source._groups
+      _shards = source._shards
+      _epochs = source._epochs
+      _moves = source._moves
+      _clusterID = source._clusterID
+      _hold = source._hold
+      _blank = source._blank
+      _pinned = source._pinned
+      _changedAtMs = source._changedAtMs
+      _resetEpochs = source._resetEpochs
+      _movePriority = source._movePriority
     }
   }
 
@@ -1346,9 +1402,19 @@ nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftPr
         // allocates stack space for every case branch when no optimizations are
         // enabled. https://github.com/apple/swift-protobuf/issues/1034
         switch fieldNumber {
-        case 1: try { try decoder.decodeSingularMessageField(value: &_storage._config) }()
-        case 2: try { try decoder.decodeRepeatedStringField(value: &_storage._controllers) }()
-        case 3: try { try decoder.decodeSingularBoolField(value: &_storage._unverified) }()
+        case 1: try { try decoder.decodeSingularUInt64Field(value: &_storage._number) }()
+        case 2: try { try decoder.decodeSingularUInt32Field(value: &_storage._shardCount) }()
+        case 3: try { try decoder.decodeRepeatedMessageField(value: &_storage._groups) }()
+        case 4: try { try decoder.decodeRepeatedUInt64Field(value: &_storage._shards) }()
+        case 5: try { try decoder.decodeRepeatedUInt64Field(value: &_storage._epochs) }()
+        case 6: try { try decoder.decodeRepeatedMessageField(value: &_storage._moves) }()
+        case 7: try { try decoder.decodeSingularBytesField(value: &_storage._clusterID) }()
+        case 8: try { try decoder.decodeSingularMessageField(value: &_storage._hold) }()
+        case 9: try { try decoder.decodeRepeatedUInt32Field(value: &_storage._blank) }()
+        case 10: try { try decoder.decodeRepeatedUInt32Field(value: &_storage._pinned) }()
+        case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._changedAtMs) }()
+        case 12: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: &_storage._resetEpochs) }()
+        case 13: try { try decoder.decodeSingularEnumField(value: &_storage._movePriority) }()
         default: break
         }
       }
@@ -1361,31 +1427,115 @@ nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftPr
       // allocates stack space for every if/case branch local when no optimizations
       // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
       // https://github.com/apple/swift-protobuf/issues/1182
-      try { if let v = _storage._config {
-        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
-      } }()
-      if !_storage._controllers.isEmpty {
-        try visitor.visitRepeatedStringField(value: _storage._controllers, fieldNumber: 2)
+      if _storage._number != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._number, fieldNumber: 1)
       }
-      if _storage._unverified != false {
-        try visitor.visitSingularBoolField(value: _storage._unverified, fieldNumber: 3)
+      if _storage._shardCount != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._shardCount, fieldNumber: 2)
+      }
+      if !_storage._groups.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._groups, fieldNumber: 3)
+      }
+      if !_storage._shards.isEmpty {
+        try visitor.visitPackedUInt64Field(value: _storage._shards, fieldNumber: 4)
+      }
+      if !_storage._epochs.isEmpty {
+        try visitor.visitPackedUInt64Field(value: _storage._epochs, fieldNumber: 5)
+      }
+      if !_storage._moves.isEmpty {
+        try visitor.visitRepeatedMessageField(value: _storage._moves, fieldNumber: 6)
+      }
+      if !_storage._clusterID.isEmpty {
+        try visitor.visitSingularBytesField(value: _storage._clusterID, fieldNumber: 7)
+      }
+      try { if let v = _storage._hold {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+      } }()
+      if !_storage._blank.isEmpty {
+        try visitor.visitPackedUInt32Field(value: _storage._blank, fieldNumber: 9)
+      }
+      if !_storage._pinned.isEmpty {
+        try visitor.visitPackedUInt32Field(value: _storage._pinned, fieldNumber: 10)
+      }
+      try { if let v = _storage._changedAtMs {
+        try visitor.visitSingularUInt64Field(value: v, fieldNumber: 11)
+      } }()
+      if !_storage._resetEpochs.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: _storage._resetEpochs, fieldNumber: 12)
+      }
+      if _storage._movePriority != .unspecified {
+        try visitor.visitSingularEnumField(value: _storage._movePriority, fieldNumber: 13)
       }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  public static func ==(lhs: Flotilla_V1_ConfigResponse, rhs: Flotilla_V1_ConfigResponse) -> Bool {
+  public static func ==(lhs: Flotilla_V1_Config, rhs: Flotilla_V1_Config) -> Bool {
     if lhs._storage !== rhs._storage {
       let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
         let _storage = _args.0
         let rhs_storage = _args.1
-        if _storage._config != rhs_storage._config {return false}
-        if _storage._controllers != rhs_storage._controllers {return false}
-        if _storage._unverified != rhs_storage._unverified {return false}
+        if _storage._number != rhs_storage._number {return false}
+        if _storage._shardCount != rhs_storage._shardCount {return false}
+        if _storage._groups != rhs_storage._groups {return false}
+        if _storage._shards != rhs_storage._shards {return false}
+        if _storage._epochs != rhs_storage._epochs {return false}
+        if _storage._moves != rhs_storage._moves {return false}
+        if _storage._clusterID != rhs_storage._clusterID {return false}
+        if _storage._hold != rhs_storage._hold {return false}
+        if _storage._blank != rhs_storage._blank {return false}
+        if _storage._pinned != rhs_storage._pinned {return false}
+        if _storage._changedAtMs != rhs_storage._changedAtMs {return false}
+        if _storage._resetEpochs != rhs_storage._resetEpochs {return false}
+        if _storage._movePriority != rhs_storage._movePriority {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ConfigResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ConfigResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}config\0\u{1}controllers\0\u{1}unverified\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._config) }()
+      case 2: try { try decoder.decodeRepeatedStringField(value: &self.controllers) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.unverified) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._config {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if !self.controllers.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.controllers, fieldNumber: 2)
+    }
+    if self.unverified != false {
+      try visitor.visitSingularBoolField(value: self.unverified, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ConfigResponse, rhs: Flotilla_V1_ConfigResponse) -> Bool {
+    if lhs._config != rhs._config {return false}
+    if lhs.controllers != rhs.controllers {return false}
+    if lhs.unverified != rhs.unverified {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -33,6 +33,7 @@ extension HeldMap {
         var map = ShardMap(number: wire.number, clusterID: wire.clusterID.array, groups: groups, shards: rows)
         map.pinned = Set(wire.pinned.lazy.map { ShardID($0) }.filter { $0.index < count })
         for (shard, epoch) in wire.resetEpochs where Int(shard) < count { map.resetEpochs[ShardID(shard)] = epoch }
+        map.movePriority = MovePriority(wire.movePriority) ?? .normal
         var hold: MoveHold?
         if wire.hasHold {
             map.isBalancePending = wire.hold.balanceWaits
@@ -82,6 +83,7 @@ extension HeldMap {
                 }
             return row
         }
+        if map.movePriority != .normal { wire.movePriority = map.movePriority.wire }
         if let changedAt { wire.changedAtMs = changedAt }
         guard let hold else { return wire }
         wire.hold.id = Data(hold.id)
@@ -96,4 +98,10 @@ extension HeldMap {
         }
         return wire
     }
+}
+
+extension MovePriority {
+    package init?(_ wire: Flotilla_V1_MovePriority) { self.init(rawValue: UInt8(clamping: wire.rawValue)) }
+
+    package var wire: Flotilla_V1_MovePriority { Flotilla_V1_MovePriority(rawValue: Int(rawValue)) ?? .unspecified }
 }

@@ -51,6 +51,13 @@ extension NodeStatus {
             Transfer(
                 shard: ShardID($0.shard), epoch: $0.epoch, copiedBytes: $0.copiedBytes, totalBytes: $0.totalBytes)
         }
+        copySteps = wire.copySteps.compactMap { row in
+            CopyStep.Kind(rawValue: row.kind.rawValue).map {
+                CopyStep(
+                    shard: ShardID(row.shard), epoch: row.epoch, kind: $0, doneBytes: row.doneBytes,
+                    totalBytes: row.totalBytes)
+            }
+        }
         arrivals = wire.arrivals.compactMap { Arrival($0) }
         arrived = wire.arrived.map { Arrived($0) }
         outages = DurationHistogram(wire.metrics.outages)
@@ -126,6 +133,13 @@ extension NodeStatus {
             var row = Flotilla_V1_Transfer()
             (row.shard, row.epoch) = (transfer.shard.rawValue, transfer.epoch)
             (row.copiedBytes, row.totalBytes) = (transfer.copiedBytes, transfer.totalBytes)
+            return row
+        }
+        wire.copySteps = copySteps.map { step in
+            var row = Flotilla_V1_CopyStep()
+            (row.shard, row.epoch) = (step.shard.rawValue, step.epoch)
+            row.kind = .init(rawValue: step.kind.rawValue) ?? .unspecified
+            (row.doneBytes, row.totalBytes) = (step.doneBytes, step.totalBytes)
             return row
         }
         wire.arrivals = arrivals.map(\.wire)

@@ -51,6 +51,7 @@ package struct CallRule: Sendable {
         "Controller/Pin": audited(Flotilla_V1_PinRequest.self),
         "Controller/Unpin": audited(Flotilla_V1_UnpinRequest.self),
         "Controller/Weigh": audited(Flotilla_V1_WeighRequest.self),
+        "Controller/SetMovePriority": audited(Flotilla_V1_SetMovePriorityRequest.self),
         "Controller/Hold": audited(Flotilla_V1_HoldRequest.self),
         "Controller/Release": audited(Flotilla_V1_ReleaseRequest.self),
         "Controller/ReportMove": node,

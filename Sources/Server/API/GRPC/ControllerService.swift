@@ -202,6 +202,18 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         return try await execute(.weigh(weights), request.requestID)
     }
 
+    func setMovePriority(
+        request: Flotilla_V1_SetMovePriorityRequest, context: ServerContext
+    ) async throws -> Flotilla_V1_ConfigResponse {
+        guard let priority = MovePriority(request.priority) else {
+            throw KvError(.invalidArgument, "the priority is missing or unknown; give low, normal or high")
+        }
+        // A follower may not have applied the finalization yet.
+        guard node.host?.status.role == .leader else { throw node.notLeader() }
+        try VersionGate.checkFeature(.movePriority, active: node.activeVersion())
+        return try await execute(.setMovePriority(priority), request.requestID)
+    }
+
     func query(request: Flotilla_V1_QueryRequest, context: ServerContext) async throws -> Flotilla_V1_ConfigResponse {
         let number = request.hasNumber ? request.number : nil
         // A stale copy is whatever it is.

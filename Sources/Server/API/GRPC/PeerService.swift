@@ -7,6 +7,7 @@ internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
 internal import RaftLog
+internal import SwiftProtobuf
 internal import Wire
 
 /// What nodes ask each other.
@@ -136,19 +137,22 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         return export
     }
 
+    /// The generated protocol requires it. The listener calls the method below directly.
     func readExport(
         request: Flotilla_V1_ReadExportRequest, response: RPCWriter<Flotilla_V1_ExportPiece>, context: ServerContext
     ) async throws {
+        try await readExport(request) { try await response.write(.init(serializedBytes: $0.encoded)) }
+    }
+
+    func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws {
         try checkGroup(GroupID(request.gid))
         let part = ExportDesk.Part(
             id: request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
             length: request.length)
         let principal: Principal = RoutedCall.principal
-        try await node.exports.read(part) { data in
+        try await node.exports.read(part) { piece in
             try node.access.authorizer.require(.admin, of: principal)
-            var piece = Flotilla_V1_ExportPiece()
-            piece.data = data
-            try await response.write(piece)
+            try await send(piece)
         }
     }
 
@@ -281,3 +285,10 @@ extension ShardEpoch {
         self.init(shard: ShardID(wire.shard), epoch: wire.epoch)
     }
 }
+
+/// A service that streams export files as `ExportPieceFrame`s.
+protocol ExportServing: Sendable {
+    func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws
+}
+
+extension PeerService: ExportServing {}

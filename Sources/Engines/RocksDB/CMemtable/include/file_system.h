@@ -66,6 +66,16 @@ void flotilla_compact_tables(
     struct rocksdb_t *database, struct rocksdb_column_family_handle_t *family, const uint64_t *numbers, size_t count,
     flotilla_compaction_step step, char **error);
 
+struct flotilla_table_sink;
+
+/// Takes the next bytes of a table. Returning false fails the write.
+typedef bool (*flotilla_table_append)(void *context, const void *bytes, size_t count);
+
+/// Makes an SST file writer with these options pass its output to `append` instead of a file. The result must outlive the writer.
+struct flotilla_table_sink *flotilla_table_sink_create(struct rocksdb_options_t *options, flotilla_table_append append, void *context);
+
+void flotilla_table_sink_destroy(struct flotilla_table_sink *sink);
+
 #ifdef __cplusplus
 }
 #endif
