@@ -38,6 +38,7 @@ import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401
 import loss_checks  # noqa: F401
 import move_checks  # noqa: F401
+import move_control_checks  # noqa: F401
 import offline_checks  # noqa: F401
 import overload_checks  # noqa: F401
 import package_checks  # noqa: F401

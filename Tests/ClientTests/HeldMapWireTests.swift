@@ -20,6 +20,7 @@ import Wire
         map.groups[101]?.weight = GroupWeight(rawValue: 2_500)
         map.pinned = [0, 3]
         map.resetEpochs = [3: 9]
+        map.movePriority = .low
         map.groups[100]?.membershipIndex = 12
         map.groups[101]?.hasReported = false
         #expect(HeldMap(HeldMap(map: map).wire) == HeldMap(map: map))

@@ -165,6 +165,20 @@ extension MoveDriverTests {
         #expect(allowed == quarters)
     }
 
+    @Test(arguments: [[2_000, 200, 20], [2_000, 200, 150], [2_000, 200, 60, 50]] as [[UInt64]])
+    func roundsContinueWhileTheyHalve(kibibytes: [UInt64]) throws {
+        var bench = try copying()
+        var prepared = PreparedShard(through: 5, bytes: 0)
+        for changed in kibibytes {
+            #expect(bench.count(where: isFreeze) == 0)
+            try stageAll(&bench)
+            prepared.through += 1
+            prepared.bytes += changed << 10
+            try bench.answer(.prepared(prepared, by: "a2"), where: isPrepare)
+        }
+        #expect(bench.count(where: isFreeze) == 1)
+    }
+
     /// Nobody is served: a leader that begins at the top doesn't wait for whole copies.
     @Test func whatAnEarlierTryHasFrozenIsNotCopiedInRounds() throws {
         var bench = Bench(Self.leader())

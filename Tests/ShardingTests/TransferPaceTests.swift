@@ -13,6 +13,7 @@ import Testing
         /// Requests of each shard; they go to the first ones in turn.
         var loads: [UInt64] = [0, 0]
         var shardsUsed = 1
+        var receivers: Int = 1
 
         /// A second passes. Returns how many bytes were carried.
         @discardableResult
@@ -28,7 +29,7 @@ import Testing
                     // A piece of 256 KiB takes a quarter of a millisecond at least.
                     for _ in 0..<4 where time < 250 {
                         carried += 256 << 10
-                        time += pace.carry(256 << 10, now: now + time)
+                        time += pace.carry(256 << 10, receivers: receivers, now: now + time)
                     }
                     time += 1
                 }
@@ -100,6 +101,23 @@ import Testing
         #expect(node.pass(requests: 1_000, milliseconds: 2) < TransferPace.crowdedRateMax / 10 * 11)
         node.pace.leaving = [0]
         #expect(node.pass(requests: 1_000, milliseconds: 2) > 900 << 20)
+    }
+
+    @Test func eachReceiverGetsTheMinimumRateOfTheCurrentPriority() {
+        var node = Node(receivers: 3)
+        node.pass(requests: 1_000, milliseconds: 2, isCarrying: false)
+        for (priority, mebibytes) in [(MovePriority.low, 16), (.high, 333), (.normal, 64)] {
+            node.pace.priority = priority
+            for _ in 0..<3 { node.pass(requests: 1_000, milliseconds: 30) }
+            let each = Int(node.pass(requests: 1_000, milliseconds: 30) >> 20) / 3
+            #expect(abs(each - mebibytes) <= mebibytes / 10, "\(priority)")
+        }
+    }
+
+    @Test func theLimitHoldsAtHighPriorityAndForAllReceiversTogether() {
+        var node = Node(pace: TransferPace(limit: 100 << 20), receivers: 3)
+        node.pace.priority = .high
+        #expect((95...105).contains(node.pass(requests: 0, milliseconds: 0) >> 20))
     }
 
     @Test func aFewRequestsDecideNothing() {

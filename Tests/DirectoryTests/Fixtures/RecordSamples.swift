@@ -91,6 +91,7 @@ enum RecordSamples {
         ("prolong", .prolong(id: [UInt8](0..<16), lasts: 60_000)), ("release", .release(id: [UInt8](0..<16))),
         ("pass-time", .passTime), ("pin", .pin(6, to: nil)), ("pin-elsewhere", .pin(6, to: 101)),
         ("unpin", .unpin([6, 300])), ("weigh", .weigh([100: GroupWeight(rawValue: 2_500), 101: .zero])),
+        ("set-move-priority", .setMovePriority(.low)),
     ]
 
     static let memberships: [Named<Membership>] = [
@@ -173,7 +174,9 @@ enum RecordSamples {
                 101: .init(addresses: ["b:1"], weight: .zero),
             ], shards: [.init(gid: 100, epoch: 1), .init(gid: 101, epoch: 2)])
         weighed.pinned = [1]
-        return [("every-phase", map), ("weights-and-pins", weighed)]
+        var urgent = ShardMap(number: 7, clusterID: [9], groups: [:], shards: [.init(gid: 0, epoch: 0)])
+        urgent.movePriority = .high
+        return [("every-phase", map), ("weights-and-pins", weighed), ("high-priority", urgent)]
     }
 
     static let holds: [Named<MoveHold>] = [
