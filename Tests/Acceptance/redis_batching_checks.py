@@ -12,7 +12,7 @@ SCRIPT = "local n = redis.call('incr', KEYS[1]); redis.call('publish', 'c', n); 
 @check(["mixed"])
 def redis_batches_keep_their_order(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=["--resp-standalone"]).up() as cluster:
-        follower = follower_of(cluster)
+        follower = follower_of(cluster, 100)
         line, subscriber = Line(follower.resp_port, 60), Line(follower.resp_port, 60)
 
         def entries():
@@ -32,7 +32,8 @@ def redis_batches_keep_their_order(engine):
         require(entries() - before < 100, "each script had a log entry of its own")
 
         line.ask("ZADD", "z", *(word for n in range(6_000) for word in (n, n)))
-        line.pipeline(("SADD", "s", *"abc"), *(words for n in range(100) for words in (("SADD", "s", n), ("SPOP", "s"))))
+        line.ask("SADD", "s", *"abc")
+        line.pipeline(*(words for n in range(100) for words in (("SADD", "s", n), ("SPOP", "s"))))
         for node in cluster.group(100):
             node.kill()
             node.start()
