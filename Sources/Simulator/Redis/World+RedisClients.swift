@@ -44,8 +44,13 @@ extension World {
     private mutating func connect() {
         let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
         let isProxy = chance(70)
-        guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random),
-            let frontEnd = frontEnd(of: node), frontEnd.pipeline.work.admitsClients
+        guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random)
+        else { return }
+        connect(to: node, isProxy: isProxy)
+    }
+
+    private mutating func connect(to node: Int, isProxy: Bool) {
+        guard let frontEnd = frontEnd(of: node), frontEnd.pipeline.work.admitsClients
         else { return }
         let connection = SimulatedConnection(redis.connections.count, frontEnd, isProxy: isProxy, seed: random.next())
         note(node, "accepts Redis connection \(connection.number) in \(isProxy ? "proxy" : "cluster") mode")
@@ -85,12 +90,13 @@ extension World {
 
     /// Several clients block on one list, most of them on one node. One push then serves them.
     private mutating func blockWorkers(beside producer: SimulatedConnection) {
-        let idle = redis.connections.filter {
-            $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping && $0.outstanding.isEmpty
-        }
-        for worker in idle where worker.host === producer.host || chance(40) {
-            send("BLPOP @jobs @<\(redis.history.nextID)> 0.4", isWrite: true, on: worker)
+        for _ in 0..<3 {
+            let count = redis.connections.count
+            if chance(75) { connect(to: producer.host.index, isProxy: true) } else { connect() }
+            guard let worker = redis.connections[count...].first else { continue }
+            send("BLPOP @jobs @<\(redis.history.nextID)> 0.6", isWrite: true, on: worker)
             deliver(.max, on: worker)
+            after(100 + delay(900), on: worker.host.index) { try $0.close(worker, onlyInput: false) }
         }
         send("BLPOP @<\(redis.history.nextID)> 0.1", isWrite: true, on: producer)
         send("RPUSH @jobs <\(redis.history.nextID)>a <\(redis.history.nextID)>b", isWrite: true, on: producer)
