@@ -122,6 +122,18 @@ public struct WriteBatch: Sendable {
         operations.removeLast(operations.count - count)
     }
 
+    /// Removes those of the operations that may lag. Their bytes stay in the buffer.
+    package mutating func removeLagging(at positions: [Int]) {
+        var isRemoved = [Bool](repeating: false, count: count)
+        for position in positions { isRemoved[position] = operations[position].mayWait }
+        var kept = 0
+        for position in isRemoved.indices where !isRemoved[position] {
+            operations[kept] = operations[position]
+            kept += 1
+        }
+        operations.removeLast(count - kept)
+    }
+
     /// The positions of the puts and single-key deletes.
     package var pointOperations: [Int] { operations.indices.filter { operations[$0].isPointwise } }
 

@@ -15,7 +15,9 @@ package final class ShardRoutes: Sendable {
     package var map: ShardMap? { latest.withLock { $0.map } }
     /// The highest map number received. Errors carry it, so that clients with an older map fetch a new one.
     package var number: UInt64 { latest.withLock { $0.number } }
-    var shardCount: Int? { if case let count = count.load(ordering: .relaxed), count > 0 { count } else { nil } }
+    package var shardCount: Int? {
+        if case let count = count.load(ordering: .relaxed), count > 0 { count } else { nil }
+    }
 
     func adopt(_ map: ShardMap) {
         latest.withLock { $0 = (map, max($0.number, map.number)) }

@@ -75,6 +75,14 @@ public struct StorageBatch {
         (tookFamilies, mustSync, mustLog) = (false, false, false)
     }
 
+    /// Removes effects that the batch has read back and overwritten, such as the record of a busy list.
+    /// Afterwards it can only be written and recycled.
+    package mutating func seal() {
+        guard let overwritten = overlay?.overwritten, !overwritten.isEmpty else { return }
+        batch.removeLagging(at: overwritten)
+        overlay = nil
+    }
+
     var isFull: Bool { writeOut != nil && batch.byteCount > Self.bytesMax }
 
     /// What there is so far holds by itself: it is written, and the rest begins on top of it.

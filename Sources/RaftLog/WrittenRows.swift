@@ -10,15 +10,18 @@ final class WrittenRows {
     private var listed: [Int] = []
     /// The last operation of each row.
     private var families: [FamilyID: RowMap<Int>] = [:]
+    /// The operations that a later one is known to overwrite.
+    private(set) var overwritten: [Int] = []
 
     func copy() -> WrittenRows {
         let copy = WrittenRows()
-        (copy.listed, copy.families) = (listed, families)
+        (copy.listed, copy.families, copy.overwritten) = (listed, families, overwritten)
         return copy
     }
 
     func recycle() {
         listed.recycle()
+        overwritten.recycle()
         families = [:]
     }
 
@@ -51,7 +54,7 @@ final class WrittenRows {
         guard !listed.isEmpty else { return }
         for operation in listed {
             let (family, key) = batch.key(at: operation)
-            families[family, default: RowMap()].set(key, operation)
+            if let previous = families[family, default: RowMap()].set(key, operation) { overwritten.append(previous) }
         }
         listed.removeAll(keepingCapacity: true)
     }

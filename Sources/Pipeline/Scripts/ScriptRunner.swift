@@ -18,6 +18,8 @@ final class ScriptRunner {
     private let lead: UInt64?
     private var snapshot: (any ReadSnapshot)?
     private var shards: [ShardID: Result<BufferedRows, KeyRefusal>] = [:]
+    /// By shard and token. Most scripts of a round are in the session of one forwarding node.
+    private var sessions: [ShardID: [[UInt8]: SessionRow]] = [:]
 
     /// - Parameter lead: keys expire by the group's clock plus these milliseconds. With `nil`, they expire by log time, as
     ///   they do for every read.
@@ -28,7 +30,7 @@ final class ScriptRunner {
 
     /// The next run takes a new snapshot.
     func closeSnapshot() {
-        shards = [:]
+        (shards, sessions) = ([:], [:])
         snapshot.take()?.close()
     }
 
@@ -60,10 +62,14 @@ final class ScriptRunner {
 
     /// Whether the job's session already has its result.
     func isExecuted(_ job: ScriptJob) throws -> Bool {
-        guard let stamp = job.request.session,
-            let row = try rows(of: job.transaction).row(KeyRows.key(ShardRows.session, stamp.token))
+        guard let stamp = job.request.session, !job.transaction.isSlotlessScript else { return false }
+        let cached = job.request.shard.flatMap { sessions[$0]?[stamp.token] }
+        guard
+            let session = try cached
+                ?? rows(of: job.transaction).row(KeyRows.key(ShardRows.session, stamp.token)).map(
+                    SessionRow.init(encoded:))
         else { return false }
-        let session = try SessionRow(encoded: row)
+        if cached == nil, let shard = job.request.shard { sessions[shard, default: [:]][stamp.token] = session }
         return stamp.sequence < session.lowest || session.answer(to: stamp.sequence) != nil
     }
 

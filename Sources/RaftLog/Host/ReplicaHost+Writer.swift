@@ -116,6 +116,7 @@ extension ReplicaHost {
         if writer.outcomes.contains(where: { $0.answer != nil }) {
             configuration.clientLoop { [self, outcomes = writer.outcomes] in answer(outcomes, early: true) }
         }
+        batch.seal()
         try writeWhenThereIsRoom(batch)
         loop.noteWrite(ending: layout.gid)
     }

@@ -1,4 +1,5 @@
 internal import FlotillaDataModel
+internal import FlotillaSharding
 internal import FlotillaTelemetry
 package import Keyspace
 internal import RaftHost
@@ -85,10 +86,25 @@ package final class NodeMetrics: Sendable {
         }
         meters(pending.operation).latency.record(now - min(now, pending.start))
         guard let shard = pending.shard else { return }
+        loads.withLock { Self.count(shard, isRead: pending.operation.isRead, in: &$0) }
+    }
+
+    /// Counts the first transactions of a batch. A lock for each would make the reader threads queue up.
+    func executed(_ count: Int, of batch: CommandBatch, shardCount: Int?, nanoseconds: UInt64) {
+        let reads = (0..<count).count { batch[$0].isRead }
+        meters(.get).latency.record(nanoseconds, times: reads)
+        meters(.transact).latency.record(nanoseconds, times: count - reads)
+        guard let shardCount else { return }
         loads.withLock { loads in
-            while loads.count <= shard.index { loads.append(ShardLoad()) }
-            if pending.operation.isRead { loads[shard.index].reads += 1 } else { loads[shard.index].writes += 1 }
+            for index in 0..<count {
+                Self.count(batch[index].shard(of: shardCount), isRead: batch[index].isRead, in: &loads)
+            }
         }
+    }
+
+    private static func count(_ shard: ShardID, isRead: Bool, in loads: inout [ShardLoad]) {
+        while loads.count <= shard.index { loads.append(ShardLoad()) }
+        if isRead { loads[shard.index].reads += 1 } else { loads[shard.index].writes += 1 }
     }
 
     package func load(of shard: ShardID) -> ShardLoad {

@@ -145,14 +145,20 @@ final class LocalGroup: GroupReplica {
         }
         func record(_ transaction: Transaction) {
             record(NodeMetrics.Operation(transaction), routes.shard(of: transaction))
-            guard error == nil else { return }
+            if error == nil { sample(transaction) }
+        }
+        func sample(_ transaction: Transaction) {
             hotKeys.note(isWrite: !transaction.isRead) {
                 transaction.commands[Int(now % UInt64(transaction.commands.count))].key
             }
         }
         if let single = request.single { return record(single) }
         switch request.operation {
-        case .execute(let batch): for index in 0..<executed { record(batch[index]) }
+        case .execute(let batch) where error != nil: record(batch.first)
+        case .execute(let batch):
+            metrics.executed(
+                executed, of: batch, shardCount: routes.shardCount, nanoseconds: now - min(now, request.start))
+            for index in 0..<executed { sample(batch[index]) }
         case .scan(let scan): record(.scan, scan.shards == nil ? request.shard : nil)
         case .listSessions, .closeSession, .clear: break
         }

@@ -29,7 +29,8 @@ extension Transaction {
     }
 
     private static func deletesKeys(_ command: any KeyCommand) -> Bool {
-        switch (command as? KeyStep)?.action {
+        // The trait saves a slow cast.
+        switch command.traits.contains(.typed) ? nil : (command as? KeyStep)?.action {
         case .delete?, .deleteAll?, .deleteRange?: true
         default: false
         }

@@ -199,7 +199,9 @@ package class ReplicaShell {
         writing = []
         for request in requests { try execute(request, in: &batch, &written) }
         view.close()
-        try engine.write(batch.batch, durability: durability ?? batch.durability)
+        var sealed = batch
+        sealed.seal()
+        try engine.write(sealed.batch, durability: durability ?? batch.durability)
         if !batch.unmapped.isEmpty { try isDropping(batch.unmapped) }
         for family in batch.unmapped { try engine.dropFamily(family) }
         return written

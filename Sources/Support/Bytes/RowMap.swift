@@ -17,8 +17,12 @@
 
     @inlinable package subscript(key: [UInt8]) -> Value? { values[Key(key)] }
 
-    @inlinable package mutating func set(_ key: [UInt8], _ value: Value) {
-        if values.updateValue(value, forKey: Key(key)) == nil { unsorted.append(key) }
+    /// Returns the previous value.
+    @discardableResult
+    @inlinable package mutating func set(_ key: [UInt8], _ value: Value) -> Value? {
+        let previous = values.updateValue(value, forKey: Key(key))
+        if previous == nil { unsorted.append(key) }
+        return previous
     }
 
     /// In no particular order, but the same in every process.

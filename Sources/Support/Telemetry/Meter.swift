@@ -8,6 +8,10 @@ public final class Meter: Sendable {
 
     public func record(_ nanoseconds: UInt64) { histogram.withLock { $0.record(nanoseconds) } }
 
+    package func record(_ nanoseconds: UInt64, times: Int) {
+        if times > 0 { histogram.withLock { $0.record(nanoseconds, times: times) } }
+    }
+
     public var value: DurationHistogram { histogram.withLock { $0 } }
 }
 
