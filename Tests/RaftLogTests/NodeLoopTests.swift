@@ -34,6 +34,23 @@ import Testing
         #expect(try await Fleet.first { read(100, then: $0) } == 100)
     }
 
+    @Test func aBatchedReplyDoesNotWaitForABlockedRead() async throws {
+        let fleet = try Fleet(nodes: 1, groups: [1], readThreads: 1)
+        defer { fleet.stop() }
+        let host = try await fleet.leader(of: GroupID(1)).host
+        let disk = DispatchSemaphore(value: 0)
+        defer { disk.signal() }
+        let replied: Int? = try await Fleet.first { finish in
+            let answer: @Sendable (Int, ReadResult, ReplyBatch?) -> Bool = { place, _, replies in
+                guard let replies else { return false }
+                if place == 0 { replies.add { finish(place) } } else { disk.wait() }
+                return true
+            }
+            host.submit([], reads: [0, 1].map { ClientRead(at: $0, batching: answer) }) { _, _ in }
+        }
+        #expect(replied == 0)
+    }
+
     @Test func groupsOfOneDirectoryKeepToThemselves() async throws {
         let fleet = try Fleet(nodes: 3, groups: Array(1...12))
         defer { fleet.stop() }

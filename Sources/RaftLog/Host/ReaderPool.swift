@@ -8,6 +8,21 @@ internal import Glibc
 final class ReaderPool: @unchecked Sendable {
     private typealias Job = (desk: ReadDesk, read: ClientRead)
 
+    /// Wakes one particular thread.
+    private final class Signal {
+        private let semaphore: UnsafeMutablePointer<sem_t> = .allocate(capacity: 1)
+
+        init() { sem_init(semaphore, 0, 0) }
+
+        deinit {
+            sem_destroy(semaphore)
+            semaphore.deallocate()
+        }
+
+        func send() { sem_post(semaphore) }
+        func wait() { while sem_wait(semaphore) != 0 {} }
+    }
+
     /// A faster read cannot have waited for a disk.
     private static let blockedNanosecondsMin: UInt64 = 50_000
     /// A read that needs this much CPU time returns megabytes. Many of them at once would exceed the memory budget.
@@ -30,6 +45,8 @@ final class ReaderPool: @unchecked Sendable {
     private var (front, back): ([Job], [Job]) = ([], [])
     private var (posted, taken): (Int, Int) = (0, 0)
     private var threads: [HostThread] = []
+    /// The last one wakes first: its stack and its allocator's and engine's thread caches are still warm.
+    private var idle: [Signal] = []
     /// Includes threads that are about to be started.
     private var threadCount: Int = 1
     /// Threads that have been told to work, and those of them that have not woken yet.
@@ -51,13 +68,13 @@ final class ReaderPool: @unchecked Sendable {
     }
 
     func post(_ reads: [ClientRead], of desk: ReadDesk) {
-        let (wakeups, wasWatched): (Int, Bool) = monitor.withLock {
+        let (wakeups, wasWatched): ([Signal], Bool) = monitor.withLock {
             for read in reads { back.append((desk, read)) }
             posted += reads.count
             defer { isWatched = true }
             return (activateThreads(), isWatched)
         }
-        for _ in 0..<wakeups { monitor.wakeOne() }
+        for signal in wakeups { signal.send() }
         if !wasWatched { watchdog.post { [self] in watch() } }
     }
 
@@ -65,7 +82,7 @@ final class ReaderPool: @unchecked Sendable {
     func close() {
         let started: [HostThread] = monitor.withLock {
             isClosed = true
-            monitor.wakeAll()
+            while let signal = idle.popLast() { signal.send() }
             defer { threads = [] }
             return threads
         }
@@ -79,16 +96,17 @@ final class ReaderPool: @unchecked Sendable {
         return min(threadsMax, busyThreads + replacements + Int(2 * blockedShare * Double(threadsMax)))
     }
 
-    /// Needs the lock. Returns how many threads to wake.
-    private func activateThreads() -> Int {
-
+    /// Needs the lock. Returns the threads to wake.
+    private func activateThreads() -> [Signal] {
         let added: Int = max(0, min(wanted - active, posted - taken - waking))
         (active, waking) = (active + added, waking + added)
         while threadCount < active {
             threadCount += 1
             watchdog.post { [self] in startThread() }
         }
-        return added
+        var wakeups: [Signal] = []
+        while wakeups.count < added, let signal = idle.popLast() { wakeups.append(signal) }
+        return wakeups
     }
 
     /// If the system refuses, the existing threads do the work.
@@ -109,7 +127,7 @@ final class ReaderPool: @unchecked Sendable {
             if taken == before.taken, taken < before.posted, waking == 0 {
                 (stalled, stalledAt) = (active, taken)
                 stalledIntervals += 1
-                for _ in 0..<activateThreads() { monitor.wakeOne() }
+                for signal in activateThreads() { signal.send() }
             }
             isWatched = posted > before.taken
             if isWatched { watchdog.post { [self] in watch() } }
@@ -118,20 +136,27 @@ final class ReaderPool: @unchecked Sendable {
 
     /// Returns after `close`.
     func work() {
+        let signal = Signal()
         var usage: Usage
         var batch: ReadDesk.Batch?
         /// The batch's snapshot was taken after this many reads had been confirmed and posted.
         var covered: Int = 0
         while true {
             var next: (job: Job, number: Int, posted: Int)?
-            let isOpen: Bool = monitor.withLock {
-                while waking == 0, !isClosed { _ = monitor.wait() }
-                guard waking > 0 else { return false }
+            let (isWanted, isOpen): (Bool, Bool) = monitor.withLock {
+                guard waking > 0 else {
+                    if !isClosed { idle.append(signal) }
+                    return (false, !isClosed)
+                }
                 waking -= 1
                 next = take()
-                return true
+                return (true, true)
             }
             guard isOpen else { return }
+            guard isWanted else {
+                signal.wait()
+                continue
+            }
             usage = Self.threadUsage()
             var flushedAt = HostClock.nanoseconds()
             while let (job, number, posted) = next {
@@ -154,7 +179,7 @@ final class ReaderPool: @unchecked Sendable {
                         active -= 1
                         return nil
                     }
-                    defer { for _ in 0..<activateThreads() { monitor.wakeOne() } }
+                    defer { for signal in activateThreads() { signal.send() } }
                     return take()
                 }
                 if next == nil || start + elapsed >= flushedAt + Self.replyDelayNanoseconds {
