@@ -203,6 +203,30 @@ import Testing
         }
     }
 
+    @Test func rocksDBKeepsASingleTableAfterARestartUntilTheFamilyGrows() throws {
+        try withTemporaryDirectory { directory in
+            func tables() -> [String] { (directoryEntries(directory) ?? []).filter { $0.hasSuffix(".sst") } }
+            let first = try open(.rocksdb, directory)
+            try write(0..<1_000, valueBytes: 5_000, to: first)
+            try first.close()
+            let flushed = try #require(tables().first)
+            var tuning = EngineTuning()
+            (tuning.writeBufferBytes, tuning.overrides[.level0Files]) = (4 << 20, 2)
+            let engine = try EngineKind.rocksdb.open(directory, tuning: tuning)
+            // Releasing a newer snapshot makes RocksDB look for tables to rewrite.
+            try write([0], valueBytes: 1, to: engine)
+            try engine.snapshot().close()
+            usleep(300_000)
+            #expect(tables() == [flushed])
+            let isCompacted = try eventually {
+                try write(0..<100, valueBytes: 5_000, to: engine)
+                return !tables().contains(flushed)
+            }
+            #expect(isCompacted)
+            try engine.close()
+        }
+    }
+
     @Test func sqliteEstimatesATableWithGaps() throws {
         try withTemporaryDirectory { directory in
             let engine = try open(.sqlite, directory)

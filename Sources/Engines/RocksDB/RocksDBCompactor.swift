@@ -10,6 +10,8 @@
             var database: RocksDatabase?
             var families: [UInt32: RocksFamily] = [:]
             var skipped: Int = 0
+            /// See `deferCompactions`.
+            var deferred: Set<UInt32> = []
             /// When to try again after a family's compaction has failed.
             var retryTimes: [UInt32: ContinuousClock.Instant] = [:]
         }
@@ -24,6 +26,7 @@
 
         /// RocksDB divides the compaction of a larger family into jobs below this size.
         private static let jobBytesMax: UInt64 = 2 << 30
+        private static let deferredBytesMin: UInt64 = 1 << 20
         private static let retryDelayMin: Duration = .seconds(5)
         private static let releasedWALBytesMin: UInt64 = 4 << 20
         private static let replayedWALBytesMax: UInt64 = 4 << 20
@@ -35,6 +38,7 @@
         private let thread: MaintenanceThread = MaintenanceThread()
         /// Families whose background compactions are disabled until a stepwise compaction succeeds.
         private let paused: Mutex<Set<UInt32>> = Mutex([])
+        private let writtenBytes: Atomic<Int> = Atomic(0)
         private let stepwise: TurnLock = TurnLock()
 
         init(path: String, floorBytes: UInt64) { (self.path, self.floorBytes) = (path, floorBytes) }
@@ -42,9 +46,38 @@
         func start(_ database: RocksDatabase, _ families: [RocksFamily]) {
             state.withLock { $0.database = database }
             families.forEach(add)
+            for family in families { deferCompactions(RocksDBLevels(database: database, family: family)) }
             thread.start { [self] in try? compactWhereDue() }
             database.space.notify(thread)
             schedule()
+        }
+
+        /// RocksDB rewrites a family's first table only to reset its sequence numbers. After the flush of a clean stop, that
+        /// would be all data of a small node. Such a family needs no compaction until it has a second table.
+        private func deferCompactions(_ levels: RocksDBLevels) {
+            guard Self.hasOnlyFirstTable(levels) else { return }
+            levels.setBackgroundCompactions(enabled: false)
+            state.withLock { _ = $0.deferred.insert(levels.family.number) }
+        }
+
+        private func resumeIfGrown(_ levels: RocksDBLevels) {
+            let number = levels.family.number
+            guard state.withLock({ $0.deferred.contains(number) }), !Self.hasOnlyFirstTable(levels) else { return }
+            state.withLock { _ = $0.deferred.remove(number) }
+            guard levels.database.compactionDamage(of: levels.family) == nil else { return }
+            paused.withLock { if !$0.contains(number) { levels.setBackgroundCompactions(enabled: true) } }
+        }
+
+        private static func hasOnlyFirstTable(_ levels: RocksDBLevels) -> Bool {
+            let tables = levels.tables
+            return tables.count == 1 && tables[0].level == 0 && !tables[0].hasTombstones
+                && tables[0].bytes >= deferredBytesMin
+        }
+
+        /// Checks the deferred families after each MiB, because writes cause flushes.
+        func noteWrite(bytes: Int) {
+            let (before, after) = writtenBytes.wrappingAdd(bytes, ordering: .relaxed)
+            if before >> 20 != after >> 20, state.withLock({ !$0.deferred.isEmpty }) { schedule() }
         }
 
         /// Aborts running compactions and releases the database.
@@ -60,7 +93,10 @@
         func add(_ family: RocksFamily) { state.withLock { $0.families[family.number] = family } }
 
         func remove(_ family: RocksFamily) {
-            state.withLock { ($0.families[family.number], $0.retryTimes[family.number]) = (nil, nil) }
+            state.withLock { state in
+                (state.families[family.number], state.retryTimes[family.number]) = (nil, nil)
+                state.deferred.remove(family.number)
+            }
         }
 
         func schedule() { thread.schedule() }
@@ -99,6 +135,7 @@
         private func compactWhereDue() throws(EngineError) {
             var freedBytes: UInt64 = 0
             try forEachFamily { database, family in
+                resumeIfGrown(RocksDBLevels(database: database, family: family))
                 let (isGrowing, tombstones): (Bool, RocksDBTombstones) = family.tombstones.withLock {
                     ($0.checkIsGrowing(), $0)
                 }

@@ -234,6 +234,7 @@
                 }
                 try space.withLock { (space) throws(EngineError) in try space.check(batch.byteCount) }
                 memtableLimit.withLock { $0.admit(batch.byteCount, database, families) }
+                compactor.noteWrite(bytes: batch.byteCount)
                 var hasDeletes: Bool = false
                 for operation in batch.operations where operation.kind != .put {
                     if operation.kind == .delete {

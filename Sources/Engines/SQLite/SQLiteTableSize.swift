@@ -5,6 +5,7 @@
     struct SQLiteTableSize {
         private static let samples: Int = 16
         private static let sampleRows: Int64 = 8
+        private static let smallRangeRows: Int64 = 2_048
 
         private let connection: SQLiteConnection
         private let table: String
@@ -37,7 +38,9 @@
             else { return (0, 0) }
             let isShort: Bool = last - first < Self.sampleRows
             let middle: Int64 = isShort ? first : first + (last - first) / 2
-            if samples > 1, !isShort {
+            // With all samples, a status would read a tenth of a small table.
+            let isFineEnough = samples <= Self.samples / 4 && last - first < Self.smallRangeRows
+            if samples > 1, !isShort, !isFineEnough {
                 let low: (rows: Double, bytes: Double) = try estimate(first...middle, samples: samples / 2)
                 let high: (rows: Double, bytes: Double) = try estimate((middle + 1)...last, samples: samples / 2)
                 return (low.rows + high.rows, low.bytes + high.bytes)
