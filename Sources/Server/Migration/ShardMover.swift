@@ -8,6 +8,11 @@ internal import RaftLog
 
 /// The shell of a `MoveDriver`: tells it what happens, and carries out what it asks for, question by question.
 final class ShardMover: Sendable {
+    /// Lets the redirected writes share an fsync with the held ones.
+    private static let redirectTime: Duration = .milliseconds(1)
+    /// The redirected writes go first, because a new shard map makes work for every node.
+    private static let reportDelay: Duration = .milliseconds(10)
+
     private let node: Node<GroupMachine>
     private let controllers: ControllerLink
     private let target: MoveTarget
@@ -143,6 +148,7 @@ final class ShardMover: Sendable {
             defer { node.host?.releaseProposals() }
             let address = standing.membership[standing.id]?.address ?? ""
             try await node.calls.handOver(shard, to: own, leader: address, source)
+            try await Task.sleep(for: Self.redirectTime, tolerance: .zero)
             return .done
         case .stage(let order, let member):
             let isActivated = try await node.calls.stage(order, at: member, of: own, clusterID: node.clusterID)
@@ -151,6 +157,7 @@ final class ShardMover: Sendable {
             node.host?.transferLeadership(to: successor)
             return .done
         case .report(let shard, let event):
+            if event == .activated { try await Task.sleep(for: Self.reportDelay) }
             try await controllers.report(shard, event)
             return .done
         case .reportGroup(let addresses, let index, let identity):

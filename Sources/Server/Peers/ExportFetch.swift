@@ -256,6 +256,8 @@ final class ExportFetch: Sendable {
             try await ExportPieceFrame.read(request, over: connection(to: part.address)) { [self] response in
                 let file = try FilePieces(writing: path, from: part.offset)
                 var sinceSynced = 0
+                // One fsync runs while the next pieces arrive.
+                var syncing: Task<Void, any Error>?
                 for try await piece in response.messages {
                     // Somebody else may be at the file by now.
                     guard state.withLock({ $0.plan.awaits(part.turn) }) else { return }
@@ -276,9 +278,11 @@ final class ExportFetch: Sendable {
                     sinceSynced += piece.data.count
                     if sinceSynced >= syncedBytesMax, goesToDisk(part) {
                         sinceSynced = 0
-                        try await offload { try syncFile(path) }
+                        try await syncing?.value
+                        syncing = Task { try await offload { try syncFile(path) } }
                     }
                 }
+                try await syncing?.value
                 if sinceSynced >= syncedBytesMax / 4, goesToDisk(part) { try await offload { try syncFile(path) } }
             }
         }
