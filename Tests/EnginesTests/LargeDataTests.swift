@@ -208,6 +208,7 @@ import Testing
             func tables() -> [String] { (directoryEntries(directory) ?? []).filter { $0.hasSuffix(".sst") } }
             let first = try open(.rocksdb, directory)
             try write(0..<1_000, valueBytes: 5_000, to: first)
+            try write(0..<3, valueBytes: nil, to: first)
             try first.close()
             let flushed = try #require(tables().first)
             var tuning = EngineTuning()

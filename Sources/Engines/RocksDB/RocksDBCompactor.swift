@@ -52,7 +52,7 @@
             schedule()
         }
 
-        /// RocksDB rewrites a family's first table only to reset its sequence numbers. After the flush of a clean stop, that
+        /// RocksDB rewrites a family's first table for as few as two tombstones. After the flush of a clean stop, that
         /// would be all data of a small node. Such a family needs no compaction until it has a second table.
         private func deferCompactions(_ levels: RocksDBLevels) {
             guard Self.hasOnlyFirstTable(levels) else { return }
@@ -70,7 +70,7 @@
 
         private static func hasOnlyFirstTable(_ levels: RocksDBLevels) -> Bool {
             let tables = levels.tables
-            return tables.count == 1 && tables[0].level == 0 && !tables[0].hasTombstones
+            return tables.count == 1 && tables[0].level == 0
                 && tables[0].bytes >= deferredBytesMin
         }
 

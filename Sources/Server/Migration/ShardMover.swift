@@ -8,8 +8,6 @@ internal import RaftLog
 
 /// The shell of a `MoveDriver`: tells it what happens, and carries out what it asks for, question by question.
 final class ShardMover: Sendable {
-    /// Lets the redirected writes share an fsync with the held ones.
-    private static let redirectTime: Duration = .milliseconds(1)
     /// The redirected writes go first, because a new shard map makes work for every node.
     private static let reportDelay: Duration = .milliseconds(10)
 
@@ -148,7 +146,9 @@ final class ShardMover: Sendable {
             defer { node.host?.releaseProposals() }
             let address = standing.membership[standing.id]?.address ?? ""
             try await node.calls.handOver(shard, to: own, leader: address, source)
-            try await Task.sleep(for: Self.redirectTime, tolerance: .zero)
+            // Lets the redirected writes share an fsync with the held ones.
+            let hold = min(node.pacer.pace.cutoverHold, ProposalHold.durationMax)
+            try await Task.sleep(for: .milliseconds(hold / 20), tolerance: .zero)
             return .done
         case .stage(let order, let member):
             let isActivated = try await node.calls.stage(order, at: member, of: own, clusterID: node.clusterID)

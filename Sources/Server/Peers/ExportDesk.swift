@@ -21,6 +21,8 @@ final class ExportDesk: Sendable {
             header: [UInt8], manifests: [FamilyManifest]
         )
 
+    /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB. Larger pieces are copied more often.
+    private static let pieceBytes: Int = 240 << 10
     /// A reader that takes nothing for so long is dropped: its export is kept as long as it reads.
     private static let stallMax: Duration = .seconds(60)
 
@@ -183,7 +185,7 @@ final class ExportDesk: Sendable {
             let file = try FilePieces(reading: path, from: part.offset)
             var left = part.length == 0 ? UInt64.max : part.length
             while left > 0 {
-                let piece = try ExportPieceFrame(capacity: Int(min(UInt64(pacer.pace.pieceBytes), left))) {
+                let piece = try ExportPieceFrame(capacity: Int(min(UInt64(Self.pieceBytes), left))) {
                     try file.read(into: $0)
                 }
                 let count = piece.data.count

@@ -84,9 +84,6 @@ public struct TransferPace: Sendable {
     /// The bytes per second that transfers keep, however much they delay clients.
     public var rateMin: UInt64 { priority == .low ? 16 << 20 : 64 << 20 }
 
-    /// Large pieces need fewer thread switches, and small ones keep a slow transfer even.
-    package var pieceBytes: Int { limit == nil && priority != .low ? 1 << 20 : 256 << 10 }
-
     /// The pause of bulk work while clients use the node.
     package var rest: SliceRest {
         switch priority {
