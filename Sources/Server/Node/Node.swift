@@ -8,7 +8,6 @@ internal import Logging
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
-internal import Wire
 
 /// What controller and group nodes have in common: a directory, an engine, one replica, and how it comes to
 /// take part. See `ARCHITECTURE.md`, "Node startup".
@@ -123,7 +122,7 @@ final class Node<Machine: StateMachine>: Sendable {
         log[metadataKey: "node"] = "\(options.role) \(options.gid)/\(options.id)"
         self.log = log
         log.info("\(tuning.summary(for: options.engine))")
-        log.info("event loops: \(EventLoops.count)")
+        log.info("event loops: \(PeerLinks.loopCount)")
         alarms = NodeAlarms(log: log)
         probe = PeerProbe(log: log)
         statusCalls = StatusCalls(security: options.outgoing)

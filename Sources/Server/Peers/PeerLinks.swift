@@ -18,6 +18,7 @@ final class PeerLinks: Sendable {
         var task: Task<Void, Never>
     }
 
+    static var loopCount: Int { EventLoops.count }
     /// Runs a job on one of the event loops, always the same.
     let loop: @Sendable (@escaping @Sendable () -> Void) -> Void = EventLoops.next().execute
 
