@@ -115,7 +115,7 @@ final class ReplicaWitness: Sendable {
 
     private func scan(_ shard: ShardEpoch) async throws {
         defer { state.withLock { $0.scans[shard] = nil } }
-        let base: MigrationBase? = try await offloadLong { [node] in
+        let base: MigrationBase? = try await offloadLong(at: node.pacer.pace.priority) { [node] in
             let snapshot: any ReadSnapshot = try node.engine.snapshot()
             defer { snapshot.close() }
             return try MigrationBase(scanning: shard, in: GroupReader(node.layout, in: snapshot))

@@ -220,7 +220,7 @@ final class MoveTarget: Sendable {
         }
         let (node, name, manifest) = (node, StagedShard.name(order.shard), fetched.manifests.first)
         defer { withExtendedLifetime(fetched.room) {} }
-        try await offloadLong {
+        try await offloadLong(at: node.pacer.pace.priority) {
             guard let manifest else {
                 let note = StagedShard(hashes: ShardHashes(), sessions: 0, through: through).encoded
                 try host.discardStaged([name])

@@ -104,7 +104,9 @@ final class ExportDesk: Sendable {
             do {
                 let place = try staging.make("out")
                 directory = place
-                let (header, manifests) = try await offloadLong { try make(place, wanted) }
+                // Only the export of a migrating shard is shared, and so has a common format.
+                let priority = format == nil ? .low : pacer.pace.priority
+                let (header, manifests) = try await offloadLong(at: priority) { try make(place, wanted) }
                 made = .success(Export(staging: staging, directory: place, header: header, manifests: manifests))
             } catch { made = .failure(error) }
             let isOver = state.withLock { state in

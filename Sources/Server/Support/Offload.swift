@@ -1,6 +1,7 @@
 internal import Dispatch
 internal import Engines
 internal import Glibc
+internal import Keyspace
 
 /// Runs what blocks on a thread of its own, off the cooperative pool.
 func offload<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
@@ -12,13 +13,15 @@ func offload<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) 
 }
 
 /// The same for what reads or writes a whole shard, or more: it takes the processor when those who answer somebody leave it.
-func offloadLong<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
+func offloadLong<Result: Sendable>(at priority: MovePriority = .low, _ body: @escaping @Sendable () throws -> Result)
+    async throws -> Result
+{
     try await withCheckedThrowingContinuation { continuation in
         // Not one of the queue's threads: without privileges a thread can't be made important again.
         do throws(EngineError) {
             try HostThread.detach(name: "copier") {
                 // Of this thread alone, on Linux (setpriority(2), "C library/kernel differences").
-                _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
+                _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, priority.niceness)
                 continuation.resume(with: Swift.Result { try body() })
             }
         } catch {
@@ -27,5 +30,13 @@ func offloadLong<Result: Sendable>(_ body: @escaping @Sendable () throws -> Resu
     }
 }
 
-/// A third of the processor time that others get, if all want it.
-private let niceness: Int32 = 5
+extension MovePriority {
+    /// On a saturated machine, a thread gets a third, two thirds or all of the time that another one gets.
+    fileprivate var niceness: Int32 {
+        switch self {
+        case .low: 5
+        case .normal: 2
+        case .high: 0
+        }
+    }
+}
