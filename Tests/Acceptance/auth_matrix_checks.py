@@ -31,7 +31,8 @@ RPCS = [
     (MONITOR, "Node Members GetCompaction"),
     (
         ADMIN,
-        "SetMovePriority List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
+        "SetMovePriority "
+        "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
         "RebuildMap Check ReadControllerState ReadExport CloseExport TransferLeader Compact",
     ),
 ]
