@@ -41,6 +41,35 @@ public struct GroupStorageRows: Sendable {
         rows.staged = try layout.stagedFamilies(in: view)
         return rows
     }
+
+    /// The log above the base: positions of what is applied, and the entries that are not. A gap, or an end before what
+    /// is applied, is damage.
+    func log(
+        _ layout: GroupLayout, in view: any ReadView
+    ) throws(EngineError) -> (stored: [LogPosition], unapplied: [Entry]) {
+        var stored: [LogPosition] = []
+        var unapplied: [Entry] = []
+        let cursor = try view.cursor(
+            layout.log, lower: GroupLayout.logKey(base.index + 1), upper: nil, reverse: false)
+        while let (index, value) = try cursor.next({ (bigEndianNumber($0) ?? 0, Array($1)) }) {
+            let expected = base.index + LogIndex(stored.count + unapplied.count) + 1
+            guard index == expected else {
+                throw .corruption(place: "log of group \(layout.gid): entry \(expected) is missing")
+            }
+            let entry = try layout.decode(index, value)
+            if index <= applied.position.index {
+                stored.append(LogPosition(index: index, term: entry.term))
+            } else {
+                unapplied.append(entry)
+            }
+        }
+        let last = base.index + LogIndex(stored.count + unapplied.count)
+        guard applied.position.index <= last, applied.position.index >= base.index else {
+            throw .corruption(
+                place: "group \(layout.gid): applied \(applied.position), but the log is \(base)...\(last)")
+        }
+        return (stored, unapplied)
+    }
 }
 
 /// What the driver starts from.

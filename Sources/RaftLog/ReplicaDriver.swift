@@ -17,7 +17,7 @@ public struct ReplicaDriver: Sendable {
         public var core = RaftCore.Configuration()
         /// Applied entries kept for followers that are behind.
         public var retainedEntries: LogIndex = 10_000
-        /// Bytes of applied entries kept, whatever their number.
+        /// Bytes of applied entries kept, whatever their number. A group of one member keeps an eighth.
         public var retainedBytes = 64 << 20
         /// Bytes of log kept beyond that for a follower that is receiving a snapshot or catching up from one.
         public var snapshotRetainedBytes = 1 << 30
@@ -598,7 +598,9 @@ public struct ReplicaDriver: Sendable {
 
     private func retains(_ mark: (index: LogIndex, bytes: Int)) -> Bool {
         let laterBytes = appliedBytesTotal - mark.bytes
-        guard laterBytes <= configuration.retainedBytes else { return false }
+        // Startup verifies the whole log, and a sole member has no follower that needs it.
+        let bytesMax = configuration.retainedBytes / (core.membership.members.count == 1 ? 8 : 1)
+        guard laterBytes <= bytesMax else { return false }
         return laterBytes <= logBytesLimit || core.isLeader && core.progress.values.contains { $0.match < mark.index }
     }
 

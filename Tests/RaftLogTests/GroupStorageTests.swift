@@ -188,29 +188,20 @@ import Testing
         #expect(throws: EngineError.corruption(place: "log of group 7: entry 3 is missing")) { _ = try disk.open() }
     }
 
-    @Test func aLongLogOpensWithoutReadingEveryAppliedEntry() throws {
+    @Test(arguments: [false, true]) func damageDeepInTheAppliedLogFailsTheOpen(isMissing: Bool) throws {
         let disk = try Disk()
         let entries = (LogIndex(2)...200).map { index in
             Entry(
-                index: index, term: 1 + Term([50, 51, 77].count { $0 <= index }), kind: .opening, stamp: 0,
+                index: index, term: 1, kind: .opening, stamp: 0,
                 payload: [UInt8](repeating: 0, count: 64 << 10))
         }
         try disk.run(entries)
-        try disk.execute { $0.entries = [self.command(201, "unapplied", term: 5)] }
-        func damage(_ index: LogIndex) throws {
-            var batch = WriteBatch()
-            batch.put(disk.layout.log, key: GroupLayout.logKey(index), value: [0])
-            try disk.engine.write(batch, durability: .synced)
-        }
-        try damage(190)
-        let state = try disk.open().state
-        #expect(state.stored == entries.map { LogPosition(index: $0.index, term: $0.term) })
-        #expect(state.unapplied.map(\.index) == [201])
-        #expect(throws: EngineError.corruption(place: "log of group 7, entry 190")) {
-            _ = try disk.layout.readEntries(from: 189, through: 191, bytesMax: .max, in: disk.engine.snapshot())
-        }
-        try damage(201)
-        #expect(throws: EngineError.corruption(place: "log of group 7, entry 201")) { _ = try disk.open() }
+        var batch = WriteBatch()
+        batch.put(disk.layout.log, key: GroupLayout.logKey(190), value: [0])
+        if isMissing { batch.delete(disk.layout.log, key: GroupLayout.logKey(190)) }
+        try disk.engine.write(batch, durability: .synced)
+        let place = isMissing ? "log of group 7: entry 190 is missing" : "log of group 7, entry 190"
+        #expect(throws: EngineError.corruption(place: place)) { _ = try disk.open() }
     }
 
     @Test func aDamagedEntryIsFoundOut() throws {
