@@ -35,7 +35,8 @@ import Testing
     @Test func anUnknownOutcomeEndsTheConnection() throws {
         node.proposalError = KvError(.outcomeUnknown, "")
         #expect(
-            try client.run("INCR a|GET a|EVAL INCR,a 1 a") == ["outcomeUnknown", "busy"] && client.scheduler.isFinished)
+            try client.run("INCR a|GET a|EVAL INCR,a 1 a|BLPOP d 0") == ["outcomeUnknown", "busy", "busy"]
+                && client.scheduler.isFinished)
     }
 
     @Test func aFinalErrorFollowsTheReplyOfABlockedCommand() throws {

@@ -125,7 +125,7 @@ extension CommandScheduler {
     package func close(discardingInput: Bool) {
         if discardingInput {
             hasClosedPromptly = false
-            end(with: nil)
+            discardUnstarted()
         }
         enter(.closed)
         conversation.subscriptions.removeAll()
