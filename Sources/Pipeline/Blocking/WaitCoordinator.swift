@@ -216,11 +216,11 @@ package final class WaitCoordinator: Sendable {
                 var count = queue == nil ? length : 1
                 if let queue, length > 1, group.knownVersion.supports(.wakeBatches) {
                     let shard = Slot.shard(of: key, shardCount: shardCount)
-                    // The first client tries in any case, and its attempt reports any error.
+                    // Without a count, the first client tries, and its attempt reports the error.
                     let elements = try? record?.availableElements(
                         for: queue, limit: min(length, CommandBatch.countMax),
                         in: reader.speculativeRows(of: shard, at: nil).get())
-                    count = max(1, elements ?? 0)
+                    count = elements ?? 1
                 }
                 let (runs, new) = state.withLock { $0.queues.wake(count, in: queue, on: key, version: version) }
                 if queue != nil, count > 1 { proposals.expect(new, on: key) }
