@@ -102,6 +102,11 @@ package final class NodeMetrics: Sendable {
         }
     }
 
+    /// A merged scan is one request, but it reads every shard.
+    func scanned(_ shards: [ShardID]) {
+        loads.withLock { loads in for shard in shards { Self.count(shard, isRead: true, in: &loads) } }
+    }
+
     private static func count(_ shard: ShardID, isRead: Bool, in loads: inout [ShardLoad]) {
         while loads.count <= shard.index { loads.append(ShardLoad()) }
         if isRead { loads[shard.index].reads += 1 } else { loads[shard.index].writes += 1 }

@@ -159,7 +159,9 @@ final class LocalGroup: GroupReplica {
             metrics.executed(
                 executed, of: batch, shardCount: routes.shardCount, nanoseconds: now - min(now, request.start))
             for index in 0..<executed { sample(batch[index]) }
-        case .scan(let scan): record(.scan, scan.shards == nil ? request.shard : nil)
+        case .scan(let scan):
+            record(.scan, scan.shards == nil ? request.shard : nil)
+            if error == nil, let shards = scan.shards { metrics.scanned(shards) }
         case .listSessions, .closeSession, .clear: break
         }
     }
