@@ -64,6 +64,8 @@ def controller_log(version):
             (11,), (7, "shop"), (3, "kim"),
         ]
         log += [(f"auth{number}", 19, *change) for number, change in enumerate(changes)]
+    if version >= 4:
+        log += [("", 20, priority) for priority in (1, 3, 3, 2)]
     return log
 
 

@@ -75,7 +75,7 @@ extension MachineBench where Machine == GroupMachine {
                 "lpush l x", "rpop l", "lindex l 150", "hget h 10100", "zadd z 1 x", "zrangebyscore z 10150 10159",
                 "zpopmax z",
             ]
-            .map { try Transaction([typed($0)]).execute(on: rows, version: 1, isLogged: true).cost }
+            .map { try Transaction([typed($0)]).execute(on: rows, version: 1, isLogged: true, rules: .v3).cost }
         }
         #expect(costs[0] == costs[1])
     }

@@ -80,6 +80,16 @@ private final class Store {
         #expect(costs[1] < 2 * costs[0])
     }
 
+    @Test func theCostOfAWriteGrowsOnlyWithTheTreesDepth() throws {
+        let costs = try [2_000, 30_000].map { size in
+            let store = Store()
+            try store.run(fill(0..<size))
+            try store.run("zadd z 1 x", "zpopmax z")
+            return store.cost
+        }
+        #expect(costs[1] < 2 * costs[0])
+    }
+
     @Test func existingSetsAreCountedInStepsAfterFinalization() throws {
         let bench = try MachineBench.finalized()
         func record() throws -> KeyRecord {

@@ -13,7 +13,8 @@ SCRIPT: str = "return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--baseline", type=os.path.abspath, help="another flotilla program to measure in each round")
+    parser.add_argument("--baseline", type=lambda path: os.path.abspath(path),
+                        help="another flotilla program to measure in each round")
     parser.add_argument("--replicas", type=int, default=3)
 
 

@@ -30,7 +30,8 @@ extension World {
             for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
             if chance(6), !knobs.isSlow { sendLeaseRenewals(on: connection) }
             if chance(3) { blockWorkers(beside: connection) }
-            if chance(12), !knobs.isSlow { sendRankCommand(on: connection) }
+            // A migration that copies a few rows per round trip would outlast the run.
+            if chance(12), !knobs.isSlow, knobs.changesBytesMax > 200 { sendRankCommand(on: connection) }
             // The first packet ends anywhere.
             deliver(Int(delay(UInt64(connection.inFlight.count) * 2)), on: connection)
             deliver(.max, on: connection)
