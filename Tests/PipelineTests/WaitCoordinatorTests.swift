@@ -20,6 +20,27 @@ import Testing
         return client
     }
 
+    private func attemptRemotely() throws {
+        let pop = TypedCommand(try #require(CommandSpec.named("blpop")), ["a", "0"].map(bytes)).naming(client: 1)
+        node.pipeline.execute(CommandBatch(Transaction([pop])), for: Caller(origin: .unknown), forwards: true) { _ in }
+    }
+
+    @Test(arguments: [0, 1 << 20]) func batchesKeepTheirOrderAroundAnotherNodesClient(padding: Int) throws {
+        var clients = try [2, 3].map { try blocked(id: $0) }
+        waits.receive(.wait(BlockedClient(id: 1, keys: [bytes("a")], queue: []), waited: 0), from: "other")
+        clients += try [4, 5].map { try blocked(id: $0) }
+        let producer = TestConnection(node)
+        producer.send("RPUSH a" + (0..<5).map { " \($0)" + String(repeating: "x", count: padding) }.joined())
+        // With several event loops, later clients can try first.
+        for _ in 0..<20 {
+            node.tasks.reverse()
+            try node.step()
+        }
+        try producer.run()
+        try attemptRemotely()
+        #expect(try clients.map { try $0.run().first?.prefix(3) } == ["a 0", "a 1", "a 3", "a 4"])
+    }
+
     @Test func clientsAreServedInTheOrderInWhichTheyBlocked() throws {
         let clients = try [9, 3, 6].map { try blocked(id: $0) }
         try TestConnection(node).run("RPUSH a x y")
@@ -45,11 +66,7 @@ import Testing
         try TestConnection(node).run("RPUSH a x y z")
         #expect(first.replies == [] && last.replies == [])
         switch fate {
-        case "tries":
-            let pop = TypedCommand(try #require(CommandSpec.named("blpop")), ["a", "0"].map(bytes)).naming(client: 1)
-            node.pipeline.execute(CommandBatch(Transaction([pop])), for: Caller(origin: .unknown), forwards: true) {
-                _ in
-            }
+        case "tries": try attemptRemotely()
         case "leaves": waits.receive(.cancelWait(1), from: "other")
         default: for timeout in node.wakeTimeouts { timeout() }
         }

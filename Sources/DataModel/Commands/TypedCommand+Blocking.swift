@@ -43,23 +43,3 @@ extension Transaction {
         return (command.seed, command)
     }
 }
-
-extension KeyRecord {
-    /// The elements that blocked clients could take, up to `limit`. `nil` for a string or a missing consumer group.
-    ///
-    /// - Parameter group: for a stream, the consumer group.
-    package func availableElements(for group: [UInt8], limit: Int, in source: @autoclosure () throws -> any RowSource)
-        throws -> Int?
-    {
-        guard type == .stream else { return elementCount.map { min($0, limit) } }
-        let budget = RequestBudget(isLogged: false)
-        let stream = try StreamValue([], self, in: ElementRows(try source(), budget))
-        guard let start = try StreamGroup.find(group, in: stream)?.lastDelivered.next else { return nil }
-        var count = 0
-        try stream.visit(from: start) { _, _ in
-            count += 1
-            return count < limit && budget.cost < RequestBudget.batchCostMax
-        }
-        return count
-    }
-}

@@ -17,7 +17,8 @@ final class WakeOrder<Attempt: Sendable>: Sendable {
         var lastRound: Int = 0
         var roundsByKey: [[UInt8]: Deque<Int>] = [:]
         var roundByClient: [UInt64: Int] = [:]
-        var ready: [Attempt] = []
+        /// Rounds stay separate, because clients of other nodes may queue between them.
+        var ready: Deque<[Attempt]> = []
         /// Only one thread releases attempts, which keeps their order.
         var isReleasing: Bool = false
 
@@ -25,7 +26,7 @@ final class WakeOrder<Attempt: Sendable>: Sendable {
         mutating func advance(after changed: Int) {
             guard rounds[changed]?.missing.isEmpty == true, let key = rounds[changed]?.key else { return }
             while let number = roundsByKey[key]?.first, let round = rounds[number], round.missing.isEmpty {
-                ready += round.clients.compactMap { round.attempts[$0] }
+                if !round.attempts.isEmpty { ready.append(round.clients.compactMap { round.attempts[$0] }) }
                 for client in round.clients { roundByClient[client] = nil }
                 rounds[number] = nil
                 roundsByKey[key]?.removeFirst()
@@ -91,7 +92,7 @@ final class WakeOrder<Attempt: Sendable>: Sendable {
     private func takeReady() -> [Attempt]? {
         state.withLock { state in
             state.isReleasing = !state.ready.isEmpty
-            return state.isReleasing ? exchange(&state.ready, with: []) : nil
+            return state.ready.popFirst()
         }
     }
 }
