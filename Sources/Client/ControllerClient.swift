@@ -118,7 +118,15 @@ public final class ControllerClient: Sendable {
         var request = Flotilla_V1_SetMovePriorityRequest()
         request.requestID = Self.requestID()
         request.priority = priority.wire
-        return try await call(changes: true) { [request] in try await $0.setMovePriority(request, options: $1) }
+        return try await call(changes: true) { [request] in
+            do {
+                return try await $0.setMovePriority(request, options: $1)
+            } catch let error as RPCError where error.code == .unimplemented {
+                let message =
+                    "the endpoint is not a controller of release 0.3.0 or later; upgrade the cluster and finalize"
+                throw RPCError(KvError(.failedPrecondition, message).status)
+            }
+        }
     }
 
     /// Keeps moves from starting. Waits, up to the deadline, while somebody else holds them.

@@ -36,5 +36,6 @@ def move_wait_reports_progress_and_priority_survives_failover(engine):
         cluster.run("controller", "move", "0", "--abort")
         code, out, err = waiting.result()
         require(code == 1 and not out and "was aborted" in err, f"exit {code}: {err}")
+        require(f"no leader of group {target} responds" in err, f"the dead group is not named: {err}")
         for arguments in (["move-priority", "urgent"], ["move", "0", "--abort", "--wait"]):
             require(cluster.cli("controller", *arguments)[0] == 64, f"{arguments} is accepted")

@@ -77,6 +77,11 @@ struct MoveWaiter {
     }
 
     private func describe(_ move: ShardMap.Move, _ nodes: [NodeStatus], _ estimate: CopyEstimate) -> String {
+        if let gid = [move.from, move.to].first(where: { gid in !nodes.contains { $0.gid == gid && $0.role == .leader }
+            })
+        {
+            return "no leader of group \(gid) responds; see `flotilla health`"
+        }
         if move.phase.isEnding { return "aborting" }
         if move.phase == .collecting { return "served by group \(target); deleting the copy in group \(move.from)" }
         guard let arrival = nodes.flatMap(\.arrivals).first(where: { $0.shard == shard && $0.epoch == move.epoch })
