@@ -37,7 +37,7 @@ def redis_batches_keep_their_order(engine):
         for node in cluster.group(100):
             node.kill()
             node.start()
-        cluster.wait_settled(60)
+        cluster.wait_replicas_agree(100)
         for node in cluster.group(100):
             replies = Line(node.resp_port, 60).pipeline(
                 ("READONLY",), ("ZRANK", "z", 3_333), ("ZRANGE", "z", 2_500, 2_500), ("SINTERCARD", 1, "s"))

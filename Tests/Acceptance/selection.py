@@ -45,6 +45,7 @@ EVERY_ENGINE = {
 FOUR_LOOPS = {
     "forwarding_checks",
     "overload_checks",
+    "redis_batching_checks",
     "redis_blocking_checks",
     "redis_delivery_checks",
     "redis_failover_checks",
