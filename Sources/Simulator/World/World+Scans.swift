@@ -16,7 +16,10 @@ extension World {
     }
 
     fileprivate mutating func check(_ result: KvResponse.Result, of scan: KvScan, began: UInt64) throws {
-        if case .failed(let error) = result, error.code.isTransient { return }
+        if case .failed(let error) = result {
+            let isInjectedDamage = !silentDamage.flipped.isEmpty && error.message.hasPrefix("damaged data")
+            if error.code.isTransient || isInjectedDamage { return }
+        }
         guard case .page(let pairs, let more) = result, pairs.count <= scan.limit, !more || !pairs.isEmpty,
             pairs.first?.key.lexicographicallyPrecedes(scan.start) != true,
             zip(pairs, pairs.dropFirst()).allSatisfy({ $0.key.lexicographicallyPrecedes($1.key) })
