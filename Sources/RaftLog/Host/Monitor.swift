@@ -2,6 +2,8 @@ internal import Glibc
 
 /// A lock with a condition, whose deadlines are monotonic: a step of the wall clock must not stop ticks.
 final class Monitor: @unchecked Sendable {
+    private static let attemptsMax: Int = 256
+
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
 
@@ -23,6 +25,13 @@ final class Monitor: @unchecked Sendable {
 
     func withLock<Result>(_ body: () -> Result) -> Result {
         pthread_mutex_lock(mutex)
+        defer { pthread_mutex_unlock(mutex) }
+        return body()
+    }
+
+    /// Spins for a few microseconds, and never sleeps. Returns `nil` if the lock stays taken.
+    func withLockIfAvailable<Result>(_ body: () -> Result) -> Result? {
+        guard (0..<Self.attemptsMax).contains(where: { _ in pthread_mutex_trylock(mutex) == 0 }) else { return nil }
         defer { pthread_mutex_unlock(mutex) }
         return body()
     }

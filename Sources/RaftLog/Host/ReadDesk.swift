@@ -168,7 +168,9 @@ final class ReadDesk: Sendable {
 
         func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
             rowsLeft -= 1
-            if rowsLeft >= 0, let known = desk.cache.find(family, key, asOf: written) { return known }
+            if rowsLeft >= 0, let known = desk.cache.find(family, key, asOf: written, waits: snapshot == nil) {
+                return known
+            }
             guard let snapshot else { throw ClientRead.notInMemory }
             let value = try snapshot.get(family, key: key)
             if family != desk.log { desk.cache.keep(family, key, value, asOf: written) }
