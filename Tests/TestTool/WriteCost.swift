@@ -55,8 +55,9 @@ struct WriteCost {
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent("write-cost-\(getpid())").path
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        // It is released without `close`, whose flush would add a cost that grows with the number of writes.
         var replica = try Replica(try engine.open(directory))
+        // Closing writes the other engines' buffered rows. RocksDB would add a flush, which is background work.
+        defer { if engine != .rocksdb { try? replica.engine.close() } }
         for shard in 0..<Self.shardCount {
             let epoch = ShardEpoch(shard: ShardID(clamping: shard), epoch: 1)
             try replica.execute([GroupCommand.adopt(epoch, shardCount: Self.shardCount).encoded])
