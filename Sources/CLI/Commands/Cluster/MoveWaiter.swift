@@ -77,9 +77,8 @@ struct MoveWaiter {
     }
 
     private func describe(_ move: ShardMap.Move, _ nodes: [NodeStatus], _ estimate: CopyEstimate) -> String {
-        if let gid = [move.from, move.to].first(where: { gid in !nodes.contains { $0.gid == gid && $0.role == .leader }
-            })
-        {
+        let ledGroups = nodes.filter { $0.role == .leader }.map(\.gid)
+        if let gid = [move.from, move.to].first(where: { !ledGroups.contains($0) }) {
             return "no leader of group \(gid) responds; see `flotilla health`"
         }
         if move.phase.isEnding { return "aborting" }
