@@ -8,10 +8,11 @@ extension World {
     private static let pollInterval: UInt64 = 250
 
     mutating func monitorConsistency(on node: Int) {
-        guard options.plant == nil, options.scenario == nil, !isEnding else { return }
+        guard options.plant == nil, !isEnding else { return }
         after(Self.pollInterval, on: node) { world in
             world.monitorConsistency(on: node)
             guard let shell = world.nodes[node].shell, try world.comparesReplicas(node) else { return }
+            guard world.options.scenario == nil else { return try world.verifySnapshot(of: shell, on: node) }
             try world.injectSilentDamage(on: node)
             try world.injectUnreadableRows(on: node)
             let marks: ReplicaMarks = try world.marks(node)
@@ -29,6 +30,14 @@ extension World {
             try world.advance(
                 ConsistencyPass(on: shell.driver.id, trustsOwnCopy: isTrusted, rangeBytes: bytes), on: node)
         }
+    }
+
+    /// Scenarios inject no damage and run no periodic checks, but their replicas can receive unverified snapshots.
+    private mutating func verifySnapshot(of shell: ReplicaShell, on node: Int) throws {
+        guard try marks(node).unverifiedAt != nil else { return }
+        try holdLogs(for: node)
+        guard !nodes[node].desks.consistency.isChecking else { return }
+        try advance(ConsistencyPass(on: shell.driver.id, rangeBytes: .max), on: node)
     }
 
     private mutating func startRepair(_ marks: ReplicaMarks, _ shell: ReplicaShell, on node: Int) throws {
