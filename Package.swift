@@ -187,8 +187,13 @@ var targets: [Target] = [
         dependencies: [
             "FlotillaAuth", "FlotillaDataModel", "Bytes", "Keyspace", "RaftLog", "Engines", "FlotillaTelemetry",
         ],
-        path: "Sources/Sharding",
+        path: "Sources/Sharding", exclude: ["Placement"],
         swiftSettings: settings),
+    // Managed hosts: the registry, the replica planner and the backup schedule, all pure.
+    .target(
+        name: "FlotillaPlacement", dependencies: ["Keyspace"], path: "Sources/Sharding/Placement",
+        swiftSettings: settings),
+    .testTarget(name: "PlacementTests", dependencies: ["FlotillaPlacement", "Keyspace"], swiftSettings: tests),
     .testTarget(
         name: "ShardingTests",
         dependencies: [
@@ -228,7 +233,7 @@ var targets: [Target] = [
         name: "FlotillaSimulator",
         dependencies: [
             "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
-            "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP",
+            "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP", "FlotillaPlacement",
         ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
@@ -428,8 +433,15 @@ if !coreOnly {
                 "FlotillaHTTPService", "FlotillaRESP", "FlotillaTelemetry", grpcCore, logging, deque,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
-            ], path: "Sources/Server",
+            ], path: "Sources/Server", exclude: ["Host"],
             swiftSettings: settings),
+        // Managed hosts: the supervisor, and the I/O of placement and scheduled backups.
+        .target(
+            name: "FlotillaHost",
+            dependencies: [
+                "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
+                "FlotillaServer", "FlotillaSharding", "Keyspace", "Wire", grpcCore, grpcProtobuf, logging,
+            ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(
             name: "ServerTests",
             dependencies: [
@@ -477,7 +489,7 @@ if !coreOnly {
         .target(
             name: "FlotillaCommands",
             dependencies: [
-                "FlotillaClientCommands", "FlotillaOpenSSL",
+                "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement",
                 "FlotillaDataModel",
                 "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",

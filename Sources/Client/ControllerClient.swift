@@ -1,9 +1,9 @@
 internal import FlotillaClientCore
 internal import FoundationEssentials
-internal import GRPCCore
+package import GRPCCore
 public import Keyspace
 internal import Synchronization
-internal import Wire
+package import Wire
 
 /// The controller's clients' side: follows the leader, retries with the same request id.
 public final class ControllerClient: Sendable {
@@ -204,7 +204,8 @@ public final class ControllerClient: Sendable {
         @Sendable (Flotilla_V1_Controller.Client<Connection.Transport>, CallOptions) async throws ->
         Flotilla_V1_ConfigResponse
 
-    typealias Attempt<Response> = @Sendable (GRPCClient<Connection.Transport>, CallOptions) async throws -> Response
+    package typealias Attempt<Response> =
+        @Sendable (GRPCClient<Connection.Transport>, CallOptions) async throws -> Response
 
     private enum Answer<Response: Sendable>: Sendable {
         case done(Response)
@@ -229,7 +230,7 @@ public final class ControllerClient: Sendable {
     /// Does what the core says until the call is over.
     ///
     /// - Parameter changes: whether an attempt that had no answer may have changed something.
-    func callLeader<Response: Sendable>(
+    package func callLeader<Response: Sendable>(
         patience: Duration? = nil, changes: Bool = false, waitsForNodes: Bool = false, _ body: Attempt<Response>
     ) async throws(ClientError) -> Response {
         let endpoints = places.withLock { $0.addresses }

@@ -1,7 +1,7 @@
 internal import FlotillaClientCore
-internal import GRPCCore
+package import GRPCCore
 public import Keyspace
-internal import Wire
+package import Wire
 
 /// Asks single nodes about themselves and their group's membership.
 public final class StatusClient: Sendable {
@@ -32,7 +32,7 @@ public final class StatusClient: Sendable {
     }
 
     /// - Parameter changes: whoever hears nothing must not think that nothing was done.
-    func call<Result: Sendable>(
+    package func call<Result: Sendable>(
         _ address: String, timeout: Duration, changes: Bool = false,
         _ body: @Sendable (GRPCClient<Connection.Transport>, CallOptions) async throws -> Result
     ) async throws(ClientError) -> Result {

@@ -40,6 +40,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case scriptBatches
     /// One message wakes several blocked clients, whose attempts name them.
     case wakeBatches
+    /// The controller stores hosts and their replicas.
+    case managedHosts
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -47,7 +49,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
-        case .groupScans, .movePriority: .v4
+        case .groupScans, .movePriority, .managedHosts: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches: .v4
         }
@@ -78,6 +80,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .collectionMaintenance: "counting ranks"
         case .scriptBatches: "a script batch"
         case .wakeBatches: "waking several clients"
+        case .managedHosts: "a managed host"
         }
     }
 }

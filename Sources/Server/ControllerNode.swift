@@ -19,7 +19,13 @@ public final class ControllerNode: Sendable {
     private let desk: ControllerDesk
 
     /// Opens the directory, listens, and comes to life in the background.
-    public init(_ options: ServeOptions, log: Logger) async throws {
+    public convenience init(_ options: ServeOptions, log: Logger) async throws {
+        try await self.init(options, log: log) { _ in nil }
+    }
+
+    package init(
+        _ options: ServeOptions, log: Logger, makePlacement: (ControllerHandle) -> (any ControllerExtension)?
+    ) async throws {
         let endpoint = try options.validated()
         // Before anything is opened.
         let descriptors = DescriptorBudget(limit: OpenFiles.raise(), engine: options.tuning.openFiles)
@@ -40,15 +46,16 @@ public final class ControllerNode: Sendable {
         forwarder = host.forwarder
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
+        let placement = makePlacement(ControllerHandle(service: controller, activator: activator))
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             access: node.access,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
-                controller, AuthService(node: node, editor: controller.policyEditor),
+                controller, AuthService(node: node, editor: controller.policyEditor(placement)),
                 status, KvService(handler: pipeline),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
-            ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
+            ] + (placement?.services ?? []), connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
@@ -56,7 +63,8 @@ public final class ControllerNode: Sendable {
         }
         node.log.info("controller node \(options.id) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
-            Task { await LeaderBalancer(node: node).run() },
+            Task { await LeaderBalancer(node: node, placement: placement).run() },
+            Task { await placement?.run() },
             Task { await PolicySync(node: node).run(nil) },
             Task {
                 do { try await node.start(nil) } catch is CancellationError {

@@ -192,6 +192,7 @@ public struct EntryReport: Encodable, Sendable {
             self.shard = shard
         case .unpin(let shards):
             (action, detail) = ("unpin", "shards \(shards.map(\.description).joined(separator: ", "))")
+        case .storeHosts(let record, _, _): (action, detail) = ("storeHosts", "revision \(record.revision)")
         case .setMovePriority(let priority): (action, detail) = ("setMovePriority", priority.name)
         case .weigh(let weights):
             let parts = weights.sorted { $0.key < $1.key }.map { "group \($0)=\($1)" }

@@ -10,6 +10,7 @@ struct LeaderBalancer: Sendable {
     private static let interval: Duration = .seconds(3)
 
     let node: Node<ControllerMachine>
+    let placement: (any ControllerExtension)?
 
     /// Returns when the task is cancelled.
     func run() async {
@@ -19,6 +20,7 @@ struct LeaderBalancer: Sendable {
         var groups: [GroupHealth] = []
         while (try? await Task.sleep(for: Self.interval)) != nil {
             guard let replica = node.host?.status, replica.role == .leader,
+                let hosts = placement.map(\.hostsByAddress) ?? [:],
                 let map = try? await node.read({ [layout = node.layout] in
                     try ControllerMachine.map(number: nil, layout: layout, in: $0)
                 })
@@ -28,7 +30,8 @@ struct LeaderBalancer: Sendable {
             }
             var addresses: [GroupID: [String]] = map.groups.mapValues { $0.addresses }
             addresses[.controller] = replica.membership.members.map { $0.address }
-            guard Set(addresses.values.joined().map(LeaderBalance.host)).count > 1 else { continue }
+            balance.managedHosts = hosts
+            guard Set(addresses.values.joined().map(balance.host)).count > 1 else { continue }
             groups = await Array(addresses).concurrentMap { [groups] gid, members in
                 await survey(gid, members, earlier: groups.first { $0.gid == gid })
             }

@@ -99,13 +99,11 @@ final class Node<Machine: StateMachine>: Sendable {
         }
         self.incarnation = incarnation
         id = ReplicaID(options.id)
-        state = Mutex(
-            State(
-                core: NodeCore(
-                    NodeCore.Configuration(
-                        id: ReplicaID(options.id), incarnation: incarnation, gid: options.gid,
-                        address: options.address, founders: options.cluster, controllers: options.controllers,
-                        directory: options.directory))))
+        var configuration = NodeCore.Configuration(
+            id: id, incarnation: incarnation, gid: options.gid, address: options.address, founders: options.cluster,
+            controllers: options.controllers, directory: options.directory)
+        configuration.joinsOnly = options.joiningAddress != nil
+        state = Mutex(State(core: NodeCore(configuration)))
         var tuning: EngineTuning = options.tuning
         tuning.limitWriteBuffers(freeDiskBytes: directory.freeBytes ?? 0)
         engine = try directory.openEngine(tuning: tuning) { (reader) throws(EngineError) in

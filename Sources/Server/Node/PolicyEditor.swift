@@ -8,6 +8,7 @@ internal import RaftLog
 struct PolicyEditor: Sendable {
     let node: Node<ControllerMachine>
     let calls: AuthCalls
+    let placement: (any ControllerExtension)?
     let execute: @Sendable (ControllerCommand, _ requestID: [UInt8]) async throws -> Void
 
     /// Runs before a password is hashed.
@@ -55,7 +56,8 @@ struct PolicyEditor: Sendable {
                 try ControllerMachine.map(number: nil, layout: node.layout, in: $0)
             })
         else { throw KvError(.unavailable, "the controller has no shard map yet", retryAfterMilliseconds: 100) }
-        return (node.fellows.map(node.address(of:)) + map.groups.values.flatMap(\.addresses)).sorted()
+        let nodes = node.fellows.map(node.address(of:)) + map.groups.values.flatMap(\.addresses)
+        return (nodes + (placement?.gateways ?? [])).sorted()
     }
 
     private func push(_ policy: AuthPolicy?, to addresses: [String]) async -> [AuthCalls.NodeState: [String]] {

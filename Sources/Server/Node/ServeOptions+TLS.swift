@@ -1,4 +1,4 @@
-internal import Client
+package import Client
 internal import FlotillaTLS
 
 extension ServeOptions {
@@ -7,5 +7,5 @@ extension ServeOptions {
     /// For every connection that the node opens.
     var outgoing: OutgoingSecurity { OutgoingSecurity(tls?.mode == .allow ? nil : tls?.certificates, log: securityLog) }
 
-    var clientSecurity: ClientSecurity { ClientSecurity(outgoing) }
+    package var clientSecurity: ClientSecurity { ClientSecurity(outgoing) }
 }

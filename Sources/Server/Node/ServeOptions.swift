@@ -20,6 +20,8 @@ public struct ServeOptions: Sendable {
     public var engine: EngineKind
     /// Where to listen; `nil`: the node's own address in `cluster`.
     public var listen: String?
+    /// The address of a managed replica that must not bootstrap. `cluster` then has no positions.
+    package var joiningAddress: String?
     /// Applies to all of the node's ports; `nil`: plaintext.
     package var tls: ServerTLS?
     package var securityLog: SecurityLog?
@@ -111,7 +113,7 @@ public struct ServeOptions: Sendable {
 
     public var isController: Bool { gid == .controller }
     public var role: String { isController ? "controller" : "group" }
-    public var address: String { cluster.indices.contains(Int(id)) ? cluster[Int(id)] : "" }
+    public var address: String { joiningAddress ?? (cluster.indices.contains(Int(id)) ? cluster[Int(id)] : "") }
 }
 
 /// Why a node can't start, with the exit code of the program.
@@ -143,7 +145,7 @@ extension ServeOptions {
         guard Set(cluster).count == cluster.count else {
             throw ServeError("-cluster names an address twice: \(cluster.joined(separator: ","))", exitCode: 64)
         }
-        guard id < UInt64(cluster.count) else {
+        guard id < UInt64(cluster.count) || joiningAddress != nil else {
             throw ServeError(
                 "-id \(id) is not in -cluster, which names nodes 0 to \(cluster.count - 1)", exitCode: 64)
         }

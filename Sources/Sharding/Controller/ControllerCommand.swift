@@ -35,6 +35,8 @@ public enum ControllerCommand: Sendable, Equatable {
     case changeAuth(AuthChange)
     /// Since cluster version 4.
     case setMovePriority(MovePriority)
+    /// Replaces the host registry, and joins and removes groups in the same step. Since cluster version 4.
+    case storeHosts(HostsRecord, joining: [GroupID: [String]], leaving: [GroupID])
 
     /// What a group says of a move.
     public enum MoveEvent: UInt8, Sendable {
@@ -55,12 +57,7 @@ public enum ControllerCommand: Sendable, Equatable {
             writer.blob(clusterID)
         case .join(let groups):
             writer.byte(2)
-            writer.varint(groups.count)
-            for (gid, addresses) in groups.sorted(by: { $0.key < $1.key }) {
-                writer.varint(gid.rawValue)
-                writer.varint(addresses.count)
-                for address in addresses { writer.string(address) }
-            }
+            Self.encode(groups, to: &writer)
         case .leave(let gids):
             writer.byte(3)
             writer.varint(gids.count)
@@ -113,6 +110,13 @@ public enum ControllerCommand: Sendable, Equatable {
         case .setMovePriority(let priority):
             writer.byte(20)
             writer.byte(priority.rawValue)
+        case .storeHosts(let record, let joining, let leaving):
+            writer.byte(21)
+            writer.varint(record.revision)
+            writer.blob(record.document)
+            Self.encode(joining, to: &writer)
+            writer.varint(leaving.count)
+            for gid in leaving { writer.varint(gid.rawValue) }
         case .pin(let shard, let gid):
             writer.byte(14)
             writer.varint(shard.index)
@@ -141,15 +145,7 @@ public enum ControllerCommand: Sendable, Equatable {
         let tag = try reader.byte()
         switch tag {
         case 1: command = .initialize(shardCount: Int(clamping: try reader.varint()), clusterID: try reader.blob())
-        case 2:
-            var groups: [GroupID: [String]] = [:]
-            for _ in 0..<(try reader.count()) {
-                let gid = GroupID(try reader.varint())
-                var addresses: [String] = []
-                for _ in 0..<(try reader.count()) { addresses.append(try reader.string()) }
-                groups[gid] = addresses
-            }
-            command = .join(groups)
+        case 2: command = .join(try groups(from: &reader))
         case 3:
             var gids: [GroupID] = []
             for _ in 0..<(try reader.count()) { gids.append(GroupID(try reader.varint())) }
@@ -195,9 +191,35 @@ public enum ControllerCommand: Sendable, Equatable {
                 throw CodingError("controller command")
             }
             command = .setMovePriority(priority)
+        case 21:
+            let record = HostsRecord(revision: try reader.varint(), document: try reader.blob())
+            let joining = try groups(from: &reader)
+            var leaving: [GroupID] = []
+            for _ in 0..<(try reader.count()) { leaving.append(GroupID(try reader.varint())) }
+            command = .storeHosts(record, joining: joining, leaving: leaving)
         default: throw CodingError("controller command")
         }
         try reader.finish()
         return (requestID, command)
+    }
+
+    private static func encode(_ groups: [GroupID: [String]], to writer: inout ByteWriter) {
+        writer.varint(groups.count)
+        for (gid, addresses) in groups.sorted(by: { $0.key < $1.key }) {
+            writer.varint(gid.rawValue)
+            writer.varint(addresses.count)
+            for address in addresses { writer.string(address) }
+        }
+    }
+
+    private static func groups(from reader: inout ByteReader) throws(CodingError) -> [GroupID: [String]] {
+        var groups: [GroupID: [String]] = [:]
+        for _ in 0..<(try reader.count()) {
+            let gid = GroupID(try reader.varint())
+            var addresses: [String] = []
+            for _ in 0..<(try reader.count()) { addresses.append(try reader.string()) }
+            groups[gid] = addresses
+        }
+        return groups
     }
 }

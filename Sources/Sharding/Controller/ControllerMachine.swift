@@ -98,6 +98,8 @@ public struct ControllerMachine: StateMachine {
         case .success(let next?):
             if case .changeAuth(let change) = decoded.command, let refusal = try Self.apply(change, in: &context) {
                 reply = .refused(refusal)
+            } else if case .storeHosts(let hosts, _, _) = decoded.command, let refusal = try hosts.store(in: &context) {
+                reply = .refused(refusal)
             } else {
                 reply = .map(try record(next, in: &context))
             }
@@ -130,6 +132,9 @@ public struct ControllerMachine: StateMachine {
         case .setMovePriority:
             guard try !ClusterVersion(in: context).supports(.movePriority) else { return nil }
             return .refused(ControllerRefusal(.precondition, "a migration priority needs cluster version 4"))
+        case .storeHosts:
+            guard try !ClusterVersion(in: context).supports(.managedHosts) else { return nil }
+            return .refused(ControllerRefusal(.precondition, "managed hosts need cluster version 4"))
         default: return nil
         }
         return map.map(Reply.map) ?? .refused(ControllerRefusal(.busy, "the controller has no shard map yet"))
@@ -249,6 +254,9 @@ public struct ControllerMachine: StateMachine {
         case .unpin(let shards): try next.map.unpin(shards, isHeld: isHeld)
         case .weigh(let weights): try next.map.weigh(weights, isHeld: isHeld)
         case .setMovePriority(let priority): next.map.movePriority = priority
+        case .storeHosts(_, let joining, let leaving):
+            if !joining.isEmpty { try next.map.join(joining, isHeld: isHeld) }
+            if !leaving.isEmpty { try next.map.leave(leaving, isHeld: isHeld, waiting: next.hold?.waiting ?? [:]) }
         case .hold(let id, let holder, let lasts): try next.hold(id, holder, lasts: lasts, at: now)
         case .prolong(let id, let lasts): try next.prolong(id, lasts: lasts, at: now)
         case .release(let id): try next.release(id)

@@ -23,6 +23,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
     var responses: [Response] = []
     /// The row with the users and roles. It is not decoded, so that a damaged one can be compared and replaced.
     var authRow: [UInt8]?
+    var hostsRow: [UInt8]?
 
     /// Returns `nil` if the replica has no shard map yet.
     public init?(_ layout: GroupLayout, in view: any ReadView) throws(EngineError) {
@@ -31,6 +32,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
         applied = try layout.applied(in: view).position.index
         hold = try ControllerMachine.hold(layout: layout, in: view)
         authRow = try AuthPolicy.row(of: layout, in: view)
+        hostsRow = try HostsRecord.row(of: layout, in: view)
         let prefix: [UInt8] = [GroupLayout.statePrefix] + ControllerMachine.requestOrderPrefix
         var found: [Response] = []
         try view.scan(layout.meta, lower: prefix, upper: successor(ofPrefix: prefix)) { key, value in
@@ -56,7 +58,8 @@ public struct ControllerReplicaState: Sendable, Equatable {
 
     public var encoded: [UInt8] {
         ByteWriter.bytes { writer in
-            writer.byte(1)
+            writer.byte(hostsRow == nil ? 1 : 2)
+            if let hostsRow { writer.blob(hostsRow) }
             writer.varint(applied)
             writer.blob(map.encoded)
             writer.optional(hold) { $0.blob($1.encoded) }
@@ -70,7 +73,9 @@ public struct ControllerReplicaState: Sendable, Equatable {
 
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader: ByteReader = ByteReader(encoded, place: "controller state")
-        guard try reader.byte() == 1 else { throw CodingError("controller state (unknown version)") }
+        let version = try reader.byte()
+        guard (1...2).contains(version) else { throw CodingError("controller state (unknown version)") }
+        if version == 2 { hostsRow = try reader.blob() }
         applied = try reader.varint()
         map = try ShardMap(encoded: try reader.blob())
         hold = try reader.optional { (reader) throws(CodingError) in try MoveHold(encoded: try reader.blob()) }
@@ -101,6 +106,7 @@ public struct ControllerReplicaState: Sendable, Equatable {
         context.setStateRow(Rows.currentKey, map.encoded)
         context.setStateRow(Rows.holdKey, hold?.encoded)
         AuthPolicy.store(row: authRow, in: &context)
+        context.setStateRow(HostsRecord.key, hostsRow)
         context.requireSync()
     }
 }

@@ -42,7 +42,8 @@ extension ControllerMachine {
             return false
         }
         batch.put(families[position], key: bigEndianBytes(map.number), value: map.encoded)
-        header.stateRows.removeAll { $0.key == stateKey }
+        // The hosts belong to the old cluster.
+        header.stateRows.removeAll { $0.key == stateKey || $0.key == [GroupLayout.statePrefix] + HostsRecord.key }
         header.stateRows.append(.init(key: stateKey, value: map.encoded))
         // A backup is made under a hold, whose holder knows nothing of this cluster: what waited for it starts.
         let key = [GroupLayout.statePrefix] + holdKey

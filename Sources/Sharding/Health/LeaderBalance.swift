@@ -27,7 +27,12 @@ package struct LeaderBalance: Sendable {
     private var previouslyReady: Set<Process> = []
     private var attempts: [Process: (time: Milliseconds, pause: Milliseconds)] = [:]
 
+    /// The host of each managed replica's address. Other nodes share a host if they share a host name.
+    package var managedHosts: [String: String] = [:]
+
     package init() {}
+
+    package func host(of address: String) -> String { managedHosts[address] ?? Self.host(of: address) }
 
     package static func host(of address: String) -> String {
         let host: String = Address(address)?.host.lowercased() ?? address
@@ -46,17 +51,17 @@ package struct LeaderBalance: Sendable {
         guard groups.allSatisfy({ $0.gid != .controller || isEnabled($0) }) else { return [] }
         var counts: [String: Int] = [:]
         for group in groups where group.gid != .controller {
-            if let leader = group.leader { counts[Self.host(of: leader.address), default: 0] += 1 }
+            if let leader = group.leader { counts[host(of: leader.address), default: 0] += 1 }
         }
-        func load(_ member: GroupHealth.Member) -> Int { counts[Self.host(of: member.address)] ?? 0 }
+        func load(_ member: GroupHealth.Member) -> Int { counts[host(of: member.address)] ?? 0 }
         var transfers: [Transfer] = []
         for group in groups.sorted(by: { $0.gid > $1.gid }) where isEnabled(group) && !migrating.contains(group.gid) {
             guard let leader = group.leader,
                 let target = group.readyMembers.filter({ isEligible($0, now: now) }).min(by: { load($0) < load($1) }),
                 let id = target.status?.id, load(leader) - load(target) >= (group.gid == .controller ? 1 : 2)
             else { continue }
-            counts[Self.host(of: leader.address), default: 0] -= 1
-            counts[Self.host(of: target.address), default: 0] += 1
+            counts[host(of: leader.address), default: 0] -= 1
+            counts[host(of: target.address), default: 0] += 1
             let pause: Milliseconds =
                 attempts[Process(target)].map { min(2 * $0.pause, Self.backoff.upperBound) } ?? Self.backoff.lowerBound
             attempts[Process(target)] = (now, pause)

@@ -14,6 +14,8 @@ public enum NodeCondition: Sendable, Equatable {
     case founderHasAnotherList(ReplicaID, theirs: [String], own: [String])
     /// It is no founder of the group: its disk was lost, or it is new. The command makes it a member.
     case awaitsMembership(command: String)
+    /// A managed replica that the controller has not added yet.
+    case awaitsPlacement
     /// Its group looks for it at another address.
     case movedAway(known: String, own: String, command: String)
     /// The shard map knows the group by founders whose disks are gone, all of them.
@@ -33,7 +35,7 @@ public enum NodeCondition: Sendable, Equatable {
             case .awaitsController: .awaitsController
             case .awaitsFounders: .awaitsFounders
             case .founderIsAnother, .founderHasAnotherList: .foundersDisagree
-            case .awaitsMembership: .awaitsMembership
+            case .awaitsMembership, .awaitsPlacement: .awaitsMembership
             case .movedAway: .movedAway
             case .foundedAnew: .foundedAnew
             }
@@ -56,6 +58,7 @@ public enum NodeCondition: Sendable, Equatable {
             this node is not a member of the group (it is new, or its disk was lost); to make it one, run: \
             \(command) (if the group has permanently lost its quorum, see `flotilla group recover --help`)
             """
+        case .awaitsPlacement: "waiting for the controller to add this replica to its group"
         case .movedAway(let known, let own, let command):
             """
             the group knows this node at \(known), but it was started at \(own); start it at the old address, or \

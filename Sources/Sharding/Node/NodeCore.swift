@@ -26,6 +26,8 @@ public struct NodeCore: Sendable {
         public var controllers: [String]
         /// For people.
         public var directory: String
+        /// The node never bootstraps, and `founders` lists nodes of its group in any order.
+        package var joinsOnly: Bool = false
 
         public init(
             id: ReplicaID, incarnation: Incarnation, gid: GroupID, address: String, founders: [String],
@@ -38,6 +40,12 @@ public struct NodeCore: Sendable {
             self.founders = founders
             self.controllers = controllers
             self.directory = directory
+        }
+
+        /// Without positions, the nodes get numbers that differ from this node's ID.
+        var numberedFounders: [ReplicaID: String] {
+            let first = joinsOnly ? id.rawValue + 1 : 0
+            return Dictionary(uniqueKeysWithValues: zip(first..., founders).map { (ReplicaID($0), $1) })
         }
 
         var isController: Bool { gid == .controller }
@@ -226,8 +234,7 @@ public struct NodeCore: Sendable {
                         """))
         }
         if let record { return waitForMembership(record) }
-        var addresses: [ReplicaID: String] = [:]
-        for (number, address) in configuration.founders.enumerated() { addresses[ReplicaID(UInt64(number))] = address }
+        let addresses = configuration.numberedFounders
         phase = .founding(
             Founding(
                 core: BootstrapCore(
@@ -243,7 +250,11 @@ public struct NodeCore: Sendable {
         founding.askAt[founder] = now + Self.founderRest
         if found == nil { founding.silent.insert(founder) } else { founding.silent.remove(founder) }
         var obstacle: NodeCondition?
-        if let found {
+        if configuration.joinsOnly {
+            if let record = found?.answer.record, configuration.isController || record.clusterID == cluster {
+                return decided(.waitForReplacement(record))
+            }
+        } else if let found {
             if found.id != founder {
                 obstacle = .founderIsAnother(
                     id: found.id.rawValue, address: address(of: founder), expected: founder)
@@ -303,7 +314,7 @@ public struct NodeCore: Sendable {
         if missing != founding.announced {
             founding.announced = missing
             let founders = missing.map { NodeCondition.Founder(id: $0, address: address(of: $0)) }
-            steps = change(.awaitsFounders(founders))
+            steps = change(configuration.joinsOnly ? .awaitsPlacement : .awaitsFounders(founders))
         }
         founding.askAt = founding.askAt.filter { missing.contains($0.key) }
         for founder in missing where !founding.asked.contains(founder) && founding.askAt[founder, default: 0] <= now {
@@ -332,6 +343,7 @@ public struct NodeCore: Sendable {
     /// Not a founder of this group: runs without a vote until the leader's log names this directory's life.
     private mutating func waitForMembership(_ record: BootstrapRecord) -> [Step] {
         self.record = record
+        if configuration.joinsOnly { return change(.awaitsPlacement) + take(clusterID(of: record)) + run() }
         let verb = record.membership[configuration.id] == nil ? "add" : "replace"
         let command =
             "flotilla group member \(verb) \(configuration.id) \(configuration.address) --node "
@@ -364,9 +376,7 @@ public struct NodeCore: Sendable {
     }
 
     private func address(of founder: ReplicaID) -> String {
-        Int(exactly: founder.rawValue).flatMap {
-            configuration.founders.indices.contains($0) ? configuration.founders[$0] : nil
-        } ?? "?"
+        configuration.numberedFounders[founder] ?? "?"
     }
 
     // MARK: - Taking part
@@ -404,7 +414,7 @@ public struct NodeCore: Sendable {
     /// A member that was started under another address can't be found by the others.
     private mutating func compareAddresses(with membership: Membership) -> NodeCondition? {
         listed = [:]
-        for (number, address) in configuration.founders.enumerated() {
+        for (number, address) in configuration.founders.enumerated() where !configuration.joinsOnly {
             let id = ReplicaID(UInt64(number))
             guard id != configuration.id, let known = membership[id]?.address,
                 Self.spelledAlike([known]) != Self.spelledAlike([address])

@@ -78,6 +78,14 @@ package struct CallRule: Sendable {
         "Consistency/Quarantine": node,
         "Consistency/HoldLog": node,
 
+        "Hosts/List": monitor,
+        "Hosts/Change": audited(Flotilla_V1_HostsDocument.self),
+        "Hosts/Initialize": audited(Flotilla_V1_HostsDocument.self),
+        "Hosts/Report": node,
+        "Hosts/Identify": node,
+        "Hosts/Claim": node,
+        "Hosts/InspectBackup": node,
+
         "Relay/Deliver": node,
         "Relay/CountSubscribers": node,
 

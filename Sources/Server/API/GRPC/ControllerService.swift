@@ -13,13 +13,13 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
     let desk: ControllerDesk
     let monitor: ControllerMonitor
 
-    var policyEditor: PolicyEditor {
-        PolicyEditor(node: node, calls: AuthCalls(security: node.options.outgoing)) {
+    func policyEditor(_ placement: (any ControllerExtension)?) -> PolicyEditor {
+        PolicyEditor(node: node, calls: AuthCalls(security: node.options.outgoing), placement: placement) {
             _ = try await execute($0, Data($1))
         }
     }
 
-    private func execute(_ command: ControllerCommand, _ requestID: Data) async throws -> Flotilla_V1_ConfigResponse {
+    func execute(_ command: ControllerCommand, _ requestID: Data) async throws -> Flotilla_V1_ConfigResponse {
         guard requestID.count <= Limits.requestIDBytesMax else {
             throw KvError(
                 .invalidArgument,

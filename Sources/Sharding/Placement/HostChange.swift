@@ -1,0 +1,45 @@
+package import Keyspace
+
+/// A requested change of the registry. Repeating one has no further effect.
+package enum HostChange: Sendable, Equatable, Codable {
+    case drain(host: String)
+    case undrain(host: String)
+    case remove(host: String)
+    case pause
+    case resume
+}
+
+extension HostRegistry {
+    package mutating func apply(_ change: HostChange) throws(KvError) {
+        switch change {
+        case .drain(let name): try set(name, to: .draining)
+        case .undrain(let name): try set(name, to: .active)
+        case .remove(let name): try set(name, to: .removed)
+        case .pause: isPaused = true
+        case .resume: isPaused = false
+        }
+    }
+
+    /// Finds a host by its ID, its address, or its address without the port.
+    package func host(named name: String) throws(KvError) -> ManagedHost {
+        let all = hosts.filter { $0.id == name || $0.address == name || Address($0.address)?.host == name }
+        let present = all.filter { $0.state != .removed }
+        guard present.count <= 1 else {
+            let ids = present.map(\.id).joined(separator: ", ")
+            throw KvError(.invalidArgument, "\(name) names several hosts; give one of the IDs \(ids)")
+        }
+        guard let host = present.first ?? all.last else {
+            let shown = String(name.prefix(Limits.addressBytesMax)).debugDescription
+            throw KvError(.notFound, "there is no host \(shown); `flotilla host list` shows the hosts")
+        }
+        return host
+    }
+
+    private mutating func set(_ name: String, to state: ManagedHost.State) throws(KvError) {
+        let host = try host(named: name)
+        guard host.state != .removed || state == .removed else {
+            throw KvError(.failedPrecondition, "\(host.address) was removed; start it on an empty directory to add it")
+        }
+        self[host: host.id]?.state = state
+    }
+}

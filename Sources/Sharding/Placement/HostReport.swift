@@ -1,0 +1,42 @@
+/// A host's heartbeat.
+package struct HostReport: Sendable, Equatable, Codable {
+    package struct Replica: Sendable, Equatable, Codable {
+        package enum Condition: String, Sendable, Codable {
+            case running
+            case stopped
+            /// The host is restoring or converting the directory.
+            case preparing
+            /// It cannot open its directory, keeps crashing, or has had an I/O error.
+            case failed
+        }
+
+        /// A change for which the replica must stop.
+        package enum Restart: String, Sendable, Codable {
+            case convert, resize
+        }
+
+        package var condition: Condition
+        package var engine: String
+        package var problem: String?
+        package var restart: Restart?
+
+        package init(_ condition: Condition, engine: String) { (self.condition, self.engine) = (condition, engine) }
+    }
+
+    package var id: HostID
+    package var address: String
+    package var zone: String
+    package var starts: UInt64 = 0
+    /// The `HostRegistry.id` and the revision that the host follows.
+    package var registryID: String = ""
+    package var revision: UInt64 = 0
+    package var freeBytes: UInt64 = .max
+    package var redisAddress: String = ""
+    package var httpAddress: String = ""
+    /// By name: every assigned replica, and every directory that still exists.
+    package var replicas: [String: Replica] = [:]
+    /// The registry that `init` made, until the controller has stored it.
+    package var seed: HostRegistry?
+
+    package init(id: HostID, address: String, zone: String) { (self.id, self.address, self.zone) = (id, address, zone) }
+}

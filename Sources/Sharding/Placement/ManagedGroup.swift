@@ -1,0 +1,65 @@
+package import Keyspace
+
+package struct ManagedGroup: Sendable, Equatable, Codable {
+    package let gid: GroupID
+    package var replicas: [ManagedReplica] = []
+    /// IDs are never reused, so a delayed membership change cannot affect a later replica.
+    package var nextReplicaID: UInt64 = 0
+    /// The group is or was in the shard map. Until then it holds no data.
+    package var isJoined: Bool
+    /// The addresses of an existing group that `init --adopt` takes over, until its members are in `replicas`.
+    package var adoptedAddresses: [String] = []
+    /// The replica that may stop now, to change its engine or its memory share.
+    package var restarting: UInt64?
+
+    package init(gid: GroupID, isJoined: Bool) { (self.gid, self.isJoined) = (gid, isJoined) }
+
+    package subscript(replica id: UInt64?) -> ManagedReplica? {
+        get { replicas.first { $0.id == id } }
+        set { replicas.replaceFirst(with: newValue) { $0.id == id } }
+    }
+
+    package var name: String { gid == .controller ? "controller" : "group \(gid)" }
+    package var addresses: [String] { replicas.filter(\.state.runs).map(\.address) + adoptedAddresses }
+}
+
+/// One node directory on a host. Its state only moves forward:
+///
+///     initial, restoring ──┐
+///     joining ─────────────┴─> member ─> leaving ─> retired ─> deletable
+///        └─> abandoned ──────────────────────────────────────────┘
+package struct ManagedReplica: Sendable, Equatable, Codable {
+    package enum State: String, Sendable, Codable {
+        /// It bootstraps its group as the only member.
+        case initial
+        /// Its host fills its directory from a backup, as the group's only member.
+        case restoring
+        case joining
+        case member
+        /// It runs until its group has removed it.
+        case leaving
+        /// It failed before it had caught up, and runs until its group has removed it.
+        case abandoned
+        /// It is stopped, and its directory is kept until the group has all its replicas.
+        case retired
+        case deletable
+
+        package var runs: Bool { self != .retired && self != .deletable }
+    }
+
+    package let gid: GroupID
+    package let id: UInt64
+    /// `nil` for an adopted node, which the operator runs.
+    package let host: HostID?
+    package let address: String
+    package var state: State
+    /// The member that leaves once this replica has caught up.
+    package var replaces: UInt64?
+
+    package init(gid: GroupID, id: UInt64, host: HostID?, address: String, state: State) {
+        (self.gid, self.id, self.host, self.address, self.state) = (gid, id, host, address, state)
+    }
+
+    /// The name of its directory.
+    package var name: String { gid == .controller ? "controller-\(id)" : "group-\(gid)-\(id)" }
+}
