@@ -7,6 +7,7 @@ package enum HostChange: Sendable, Equatable, Codable {
     case remove(host: String)
     case pause
     case resume
+    case backup(BackupChange)
 }
 
 extension HostRegistry {
@@ -17,6 +18,7 @@ extension HostRegistry {
         case .remove(let name): try set(name, to: .removed)
         case .pause: isPaused = true
         case .resume: isPaused = false
+        case .backup(let change): try changeBackups(change)
         }
     }
 

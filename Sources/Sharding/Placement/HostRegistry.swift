@@ -34,7 +34,8 @@ package struct HostRegistry: Sendable, Equatable, Codable {
     package var groups: [ManagedGroup] = []
     package var nextGroupID: UInt64 = 100
     /// The backup from which hosts fill replicas in the state `restoring`.
-    package var restoreSource: String?
+    package var restoreSource: RestoreSource?
+    package var backup: BackupSchedule?
 
     package init(id: String, settings: Settings) { (self.id, self.settings) = (id, settings) }
 

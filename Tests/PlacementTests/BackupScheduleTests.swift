@@ -1,0 +1,96 @@
+import FlotillaPlacement
+import Keyspace
+import Testing
+
+extension HostRegistry {
+    static func withBackups(every seconds: UInt64 = 600, keep: Int = 3) throws -> HostRegistry {
+        var registry = HostRegistry(id: "test", settings: Settings())
+        registry.hosts = ["a", "b", "c"].map { ManagedHost(id: $0, address: "\($0):5000", zone: "") }
+        try registry.commit(.set(.init(target: BackupLocation("/b"), everySeconds: seconds, keep: keep), now: 0))
+        return registry
+    }
+
+    mutating func commit(_ change: BackupChange) throws {
+        let before = self
+        try apply(.backup(change))
+        if self != before { revision += 1 }
+    }
+
+    @discardableResult
+    fileprivate mutating func backUp(at now: UInt64 = 0, failure: String? = nil) throws -> UInt64 {
+        try commit(.claim(host: "a", sequence: #require(backup).sequence, now: now))
+        let number = try #require(backup?.running).number
+        try commit(
+            failure.map { .fail(number: number, reason: $0) } ?? .finish(number: number, bytes: 1, milliseconds: 0))
+        return number
+    }
+}
+
+struct BackupScheduleTests {
+    @Test(arguments: [
+        "", "/", "hunter2", "s3://", "https://hunter2/b", "s3://key:hunter2@bucket/p", "s3://key/hunter2@bucket",
+        "s3://bucket/p?secret=hunter2", "s3://bucket,secret=hunter2", "/a/../hunter2", "/a\nhunter2",
+    ])
+    func invalidLocationIsRefusedWithoutRepeatingIt(text: String) {
+        let error = #expect(throws: KvError.self) { try BackupLocation(text) }
+        #expect(error?.description.contains("hunter2") == false)
+    }
+
+    @Test func lowerKeepExpiresNothingBeforeTheNextVerifiedBackup() throws {
+        var registry = try HostRegistry.withBackups()
+        let old = try [registry.backUp(), registry.backUp()]
+        try registry.commit(.set(.init(target: BackupLocation("//b/"), everySeconds: 5, keep: 1), now: 0))
+        try registry.backUp(failure: "disk full")
+        #expect(registry.backup?.backups.map(\.number) == old)
+        let new = try registry.backUp()
+        #expect(registry.backup?.backups.map(\.number) == [new])
+    }
+
+    @Test func newScheduleNeitherDeletesNorRenumbersEarlierBackups() throws {
+        var registry = try HostRegistry.withBackups(keep: 1)
+        let (old, settings) = try (registry.backUp(), #require(registry.backup).settings)
+        try registry.commit(.remove)
+        #expect(throws: KvError.self) { try registry.commit(.resume) }
+        try registry.commit(.set(settings, now: 0))
+        #expect(try registry.backUp() > old)
+        #expect(registry.backup?.obsolete == [])
+    }
+
+    @Test func overdueAndFailingBackupsAreProblemsUnlessPaused() throws {
+        var registry = try HostRegistry.withBackups()
+        try registry.backUp(at: 1_000_000)
+        #expect(registry.backup?.problem(now: 0) == nil)
+        #expect(registry.backup?.problem(now: 2_000_000) == nil)
+        #expect(registry.backup?.problem(now: 3_000_000)?.contains("overdue") == true)
+        for _ in 0..<2 { try registry.backUp(failure: "disk\nfull") }
+        #expect(registry.backup?.problem(now: 0)?.hasSuffix("a:5000: disk full") == true)
+        try registry.commit(.pause)
+        #expect(registry.backup?.problem(now: 3_000_000) == nil)
+    }
+
+    @Test(arguments: [(10_400_000, 200), (20_000_000, 0), (1_000, 0)] as [(UInt64, UInt64)])
+    func restartedHostEstimatesTheAgeFromItsClock(now: UInt64, expected: UInt64) throws {
+        var registry = try HostRegistry.withBackups()
+        try registry.backUp(at: 10_000_000)
+        var timer = BackupTimer(host: "a")
+        #expect((0...600).first { timer.next(in: registry, uptime: $0 * 1_000, now: now) != nil } == expected)
+    }
+
+    @Test func newestBackupIsChosenByNumberWithinOneCluster() throws {
+        let files = ["cluster-a/2099-9.verified", "cluster-a/2026-10.verified", "cluster-a/2026-11", "notes.verified"]
+        #expect(BackupLayout.newestVerified(among: files) == ["cluster-a/2026-10"])
+        let found = try ["/cluster-a/2099-9", "/cluster-a/2026-10", "/cluster-b/2026-3"].map { try BackupLocation($0) }
+        #expect(try BackupLayout.choose(from: found.dropLast()) == found[1])
+        #expect(throws: KvError.self) { try BackupLayout.choose(from: found) }
+    }
+
+    @Test func restoreUsesOnlyReadersAndPausesTheSchedule() throws {
+        var registry = try HostRegistry.withBackups()
+        var summary = try BackupSummary(
+            location: .init("/b/1"), seal: "", createdAt: 0, shards: 7, groups: [0, 5, 200])
+        summary.schedule = registry.backup?.settings
+        try registry.restore(summary, on: ["b", "c"], now: 0)
+        #expect(registry.groups.flatMap(\.replicas).map(\.host) == ["b", "c", "b"])
+        #expect(registry.nextGroupID == 201 && registry.settings.shards == 7 && registry.backup?.isPaused == true)
+    }
+}
