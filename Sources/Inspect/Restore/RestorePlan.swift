@@ -1,6 +1,5 @@
 internal import Bytes
 public import Engines
-internal import FlotillaAuth
 internal import FlotillaSharding
 public import Keyspace
 public import RaftLog
@@ -43,7 +42,7 @@ public struct RestorePlan: Sendable {
     }
 
     public let target: RestoreTarget
-    public let nodes: [Node]
+    public private(set) var nodes: [Node]
     /// By gid; the controller's is 0.
     public let records: [GroupID: BootstrapRecord]
     public let map: ShardMap
@@ -87,7 +86,7 @@ public struct RestorePlan: Sendable {
     }
 
     private static func needsTLS(_ backup: Backup, _ target: RestoreTarget) throws(EngineError) -> Bool {
-        if try AuthPolicy(of: backup.controller.header).isEnabled {
+        if try backup.hasAuthentication() {
             guard target.isInsecure else { return true }
             throw .mismatch("the backup has authentication enabled, which needs TLS; omit --insecure")
         }
@@ -134,6 +133,9 @@ public struct RestorePlan: Sendable {
     private static func place(_ address: String) -> String? {
         Address(toCall: address).map { "\($0.numericHost):\($0.port)" }
     }
+
+    /// Leaves the directories of the other groups to other processes with the same plan.
+    package mutating func restrict(to gid: GroupID) { nodes.removeAll { $0.gid != gid } }
 
     /// 16 bytes.
     public var clusterID: [UInt8] { map.clusterID }

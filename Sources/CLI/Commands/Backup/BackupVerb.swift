@@ -1,12 +1,23 @@
 import ArgumentParser
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHost
 import FlotillaInspectCommands
 import FlotillaServer
 
 struct BackupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup", abstract: "Back up a cluster.", subcommands: [Create.self])
+        commandName: "backup", abstract: "Back up a cluster.",
+        subcommands: [Create.self, ScheduleCommand.self, Worker.self])
+
+    struct Worker: ParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "worker", abstract: "Execute a backup job of `flotilla start`.", shouldDisplay: false)
+
+        @Argument(help: "The job in JSON.", transform: ArgumentText.plain) var job: String
+
+        func run() throws { try BackupWorker.run(job) }
+    }
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

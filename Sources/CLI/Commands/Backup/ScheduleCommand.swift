@@ -1,0 +1,81 @@
+import ArgumentParser
+import Client
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
+import Keyspace
+
+struct ScheduleCommand: AsyncParsableCommand {
+    enum Action: String, ExpressibleByArgument, CaseIterable {
+        case pause, resume, remove
+    }
+
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "schedule", abstract: "Set or show the schedule of automatic backups.",
+        discussion: """
+            Without arguments, it prints the schedule and its backups. A backup expires only after a newer one has \
+            been verified. Removing the schedule or changing its target keeps the existing backups.
+
+            For S3, each host needs rclone, AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+
+            Example:
+              flotilla backup schedule --every 6h --keep 28 --to s3://backups/flotilla
+            """)
+
+    @Argument(help: "Pause, resume or remove the schedule.") var action: Action?
+    @Option(help: "The interval, such as 30m or 6h.") var every: GoDuration?
+    @Option(help: "The number of verified backups to keep.") var keep: Int?
+    @Option(help: "An absolute path on the hosts, or s3://BUCKET/PREFIX.") var to: String?
+    @OptionGroup var cluster: ClusterOptions
+
+    private var seconds: UInt64? { every.map { $0.value.milliseconds / 1_000 } }
+    private var hasSettings: Bool { every != nil || keep != nil || to != nil }
+
+    func validate() throws {
+        if let action, hasSettings { throw ValidationError("`\(action)` does not take --every, --keep or --to.") }
+        let range = BackupSchedule.Settings.everySecondsRange
+        if let seconds, !range.contains(seconds) {
+            throw ValidationError("--every takes \(range.lowerBound)s to \(range.upperBound / 3_600)h.")
+        }
+        if let keep { try require("--keep", keep, in: BackupSchedule.Settings.keepRange) }
+        _ = try to.map { try BackupLocation($0, option: "--to") }
+    }
+
+    func run() async throws {
+        let controller = cluster.makeController()
+        guard var registry = try await controller.hosts()?.registry else {
+            throw ClientError(
+                .failedPrecondition,
+                "scheduled backups need hosts that run `flotilla start`; use `flotilla backup create` for this cluster")
+        }
+        if let change = try change(from: registry.backup?.settings) {
+            registry = try await controller.change(.backup(change))
+        }
+        let output = try ScheduleOutput(registry, now: BackupSchedule.now)
+        if cluster.format == .json { return try writeJSON(output) }
+        try StandardOutput.write(TerminalText.escape(Array(output.text.utf8), keepsLines: true))
+    }
+
+    private func change(from current: BackupSchedule.Settings?) throws -> BackupChange? {
+        switch action {
+        case .pause: return .pause
+        case .resume: return .resume
+        case .remove: return .remove
+        case nil:
+            guard hasSettings else { return nil }
+            guard let target = try to.map({ try BackupLocation($0, option: "--to") }) ?? current?.target,
+                let seconds = seconds ?? current?.everySeconds, let keep = keep ?? current?.keep
+            else { throw ValidationError("A new schedule needs --every, --keep and --to.") }
+            return .set(.init(target: target, everySeconds: seconds, keep: keep), now: BackupSchedule.now)
+        }
+    }
+}
+
+extension BackupLocation {
+    /// Not a `transform`, because the parser would print a refused URL with its credentials.
+    init(_ argument: String, option: String) throws {
+        let text = try ArgumentText.plain(argument)
+        do { try self.init(text) } catch { throw ValidationError("\(option): \(error.message).") }
+    }
+}

@@ -1,0 +1,56 @@
+internal import Engines
+internal import FoundationEssentials
+
+/// Access to S3. The endpoint and keys are required and rclone's configuration file is ignored, so it never contacts a
+/// default endpoint or an instance metadata service.
+struct Rclone {
+    /// Other variables could make rclone skip files or print secrets.
+    private static let inherited: Set<String> = [
+        "PATH", "HOME", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR", "RCLONE_BWLIMIT",
+    ]
+    private static let flags: [String] = [
+        "--config=", "--quiet", "--log-format=", "--retries=2", "--low-level-retries=3", "--contimeout=10s",
+        "--timeout=2m", "--s3-env-auth=false", "--s3-no-check-bucket",
+    ]
+
+    private let tool: BackupTool
+    private let secrets: [String]
+
+    init(environment: [String: String] = ProcessInfo.processInfo.environment) throws {
+        func value(_ name: String) throws -> String? {
+            let file = try environment[name + "_FILE"].map { try readFile($0, limit: 16 << 10) }
+            let text = file.map { String(decoding: $0, as: UTF8.self) } ?? environment[name]
+            return text?.split(whereSeparator: \.isNewline).first.map(String.init)
+        }
+        func required(_ name: String) throws -> String {
+            if let text = try value(name) { return text }
+            throw BackupError("S3 needs \(name) or \(name)_FILE in the environment of `flotilla start`")
+        }
+        let endpoint = try required("AWS_ENDPOINT_URL")
+        guard let url = URL(string: endpoint), ["http", "https"].contains(url.scheme), url.host()?.isEmpty == false,
+            !endpoint.contains(where: "@?".contains)
+        else { throw BackupError("AWS_ENDPOINT_URL must be an http:// or https:// URL without credentials") }
+        let keys = try [
+            "RCLONE_S3_ACCESS_KEY_ID": required("AWS_ACCESS_KEY_ID"),
+            "RCLONE_S3_SECRET_ACCESS_KEY": required("AWS_SECRET_ACCESS_KEY"),
+            "RCLONE_S3_SESSION_TOKEN": value("AWS_SESSION_TOKEN"),
+        ].compactMapValues { $0 }
+        var variables = environment.filter {
+            Self.inherited.contains($0.key.uppercased()) || $0.key.hasPrefix("RCLONE_S3_")
+        }
+        variables["RCLONE_S3_PROVIDER"] = environment["RCLONE_S3_PROVIDER"] ?? "Other"
+        variables["RCLONE_S3_ENDPOINT"] = endpoint
+        variables["RCLONE_S3_REGION"] = try value("AWS_REGION") ?? environment["RCLONE_S3_REGION"]
+        variables["AWS_EC2_METADATA_DISABLED"] = "true"
+        tool = BackupTool(name: "rclone", program: "rclone", environment: variables.merging(keys) { $1 })
+        secrets = keys.values.sorted { $0.count > $1.count }
+    }
+
+    @discardableResult
+    func run(_ arguments: [String], check: () throws -> Void = {}) throws(BackupError) -> [String] {
+        do { return try tool.run(Self.flags + arguments, check: check) } catch {
+            // A server may quote a key, and the controller stores this message.
+            throw BackupError(secrets.reduce("S3: \(error)") { $0.replacing($1, with: "[redacted]") })
+        }
+    }
+}

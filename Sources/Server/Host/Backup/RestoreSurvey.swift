@@ -1,0 +1,80 @@
+internal import FlotillaPlacement
+internal import Keyspace
+
+/// The request of Hosts/InspectBackup.
+struct BackupInspection: Codable, Sendable {
+    struct Response: Codable, Sendable {
+        var found: [BackupLocation] = []
+        var summary: BackupSummary?
+        var problem: String?
+    }
+
+    static let rpc: HostsRPC<BackupInspection, Response> = HostsRPC("InspectBackup")
+
+    let location: BackupLocation
+    /// The groups to verify; `nil` to search the location for backups.
+    let groups: [GroupID]?
+
+    func execute(dataDirectory: String) async -> Response {
+        let job = BackupJob(
+            operation: groups.map { .inspect(groups: $0) } ?? .find, location: location, dataDirectory: dataDirectory)
+        do {
+            if groups == nil { return Response(found: try await job.run(returning: [BackupLocation].self)) }
+            return Response(summary: try await job.run(returning: BackupSummary.self))
+        } catch { return Response(problem: "\(error)") }
+    }
+}
+
+/// The checks of `init --from`. They change no host, so `init` can be repeated after an error.
+struct RestoreSurvey: Sendable {
+    let usesTLS: Bool
+    let inspect: @Sendable (ManagedHost, BackupInspection) async throws -> BackupInspection.Response
+
+    /// Chooses a backup, assigns its groups to the registry's hosts, and has each host verify its part.
+    func seed(_ registry: inout HostRegistry, from location: BackupLocation) async throws -> BackupSummary {
+        let searches = try await ask(registry.hosts.map { ($0, BackupInspection(location: location, groups: nil)) })
+        guard let chosen = try BackupLayout.choose(from: searches.flatMap(\.response.found)) else {
+            let problem = searches.compactMap { host, response in response.problem.map { " (\(host.address): \($0))" } }
+            throw KvError(
+                .notFound,
+                "no host finds a backup at \(location)\(problem.first ?? ""); give a backup or a schedule's target")
+        }
+        let readers = searches.filter { $0.response.found.contains(chosen) }.map(\.host)
+        let summary = try await verify(chosen, [(readers[0], [])])[0]
+        guard usesTLS || !summary.needsTLS else {
+            throw KvError(
+                .failedPrecondition,
+                "the backup has authentication enabled, which needs TLS; restart the hosts with --certs-dir")
+        }
+        try registry.restore(summary, on: readers.map(\.id), now: BackupSchedule.now)
+        let parts = readers.map { ($0, registry.replicas(on: $0.id).map(\.gid)) }.filter { !$1.isEmpty }
+        guard try await verify(chosen, parts).allSatisfy({ $0 == summary }) else {
+            throw KvError(.failedPrecondition, "the hosts have different backups at \(chosen); keep only one of them")
+        }
+        return summary
+    }
+
+    private func verify(_ location: BackupLocation, _ parts: [(ManagedHost, [GroupID])]) async throws -> [BackupSummary]
+    {
+        try await ask(parts.map { ($0, BackupInspection(location: location, groups: $1)) }).map { host, response in
+            if let summary = response.summary { return summary }
+            throw KvError(
+                .failedPrecondition,
+                """
+                \(host.address) cannot restore \(location): \(response.problem ?? "no response"); fix that, or give \
+                --from another backup
+                """)
+        }
+    }
+
+    private typealias Reply = (host: ManagedHost, response: BackupInspection.Response)
+
+    private func ask(_ requests: [(ManagedHost, BackupInspection)]) async throws -> [Reply] {
+        try await withThrowingTaskGroup(of: Reply.self) { group in
+            for (host, request) in requests { group.addTask { (host, try await inspect(host, request)) } }
+            return try await group.reduce(into: [Reply]()) { $0.append($1) }.sorted {
+                $0.host.address < $1.host.address
+            }
+        }
+    }
+}
