@@ -430,7 +430,7 @@ if !coreOnly {
                 "FlotillaAdmission", "Bytes", "Client", "FlotillaClientCore", "Keyspace", "Wire", "FlotillaSharding",
                 "RaftHost", "RaftLog",
                 "Engines",
-                "FlotillaHTTPService", "FlotillaRESP", "FlotillaTelemetry", grpcCore, logging, deque,
+                "FlotillaHTTPService", "FlotillaRESP", "FlotillaTelemetry", grpcCore, grpcProtobuf, logging, deque,
                 .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHPACK", package: "swift-nio-http2"),
             ], path: "Sources/Server", exclude: ["Host"],

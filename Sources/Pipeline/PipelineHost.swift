@@ -26,15 +26,30 @@ package protocol PipelineHost: AnyObject, Sendable {
     func reportLoss(from key: [UInt8], because reason: String)
 }
 
-/// A node's replica of a shard group. No method blocks. Each callback runs once, on any thread, also at a shutdown.
-package protocol GroupReplica: AnyObject, Sendable {
-    var layout: GroupLayout { get }
+/// A process that can serve every command: a group node or a gateway. No method blocks.
+package protocol ClusterPeer: AnyObject, Sendable {
     var address: String { get }
+    /// A cached lower bound on the active cluster version.
+    var knownVersion: ClusterVersion { get }
+
+    /// Runs `body` later, apart from Raft and the event loop, one at a time per lane. Returns false if it cannot.
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool
+    /// The message may be lost.
+    func send(_ message: WaitMessage, to node: String)
+}
+
+/// A managed host's gateway, which has no replica.
+package protocol GatewayPeer: ClusterPeer {
+    /// The error for all requests while the host is in no cluster.
+    var refusal: KvError? { get }
+}
+
+/// A node's replica of a shard group. No method blocks. Each callback runs once, on any thread, also at a shutdown.
+package protocol GroupReplica: ClusterPeer {
+    var layout: GroupLayout { get }
     var isLeader: Bool { get }
     var time: GroupTime? { get }
     var space: SpaceAccount { get }
-    /// A cached lower bound on `activeVersion`.
-    var knownVersion: ClusterVersion { get }
     var activeVersion: ClusterVersion { get }
 
     /// The redirect of a replaced owner or a quarantined copy.
@@ -67,10 +82,6 @@ package protocol GroupReplica: AnyObject, Sendable {
     /// The local state, which may be stale.
     func snapshot() throws(EngineError) -> any ReadSnapshot
 
-    /// Runs `body` later, apart from Raft and the event loop, one at a time per lane. Returns false if it cannot.
-    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool
-    /// The message may be lost.
-    func send(_ message: WaitMessage, to node: String)
     /// Records metrics. Without an error, the first `executed` transactions of the request count.
     func count(_ request: Request, executed: Int, error: KvError?)
 }

@@ -5,6 +5,7 @@ internal import RaftLog
 extension KvError {
     package static let anotherCluster: KvError = KvError(
         .unavailable, "this node belongs to another cluster; check the endpoints")
+    static let gatewayHasNoKeys: KvError = KvError(.wrongGroup, "a gateway stores no keys; use the shard's group")
     static let controllerHasNoKeys: KvError = KvError(
         .unavailable, "a controller node stores no keys; use a group node, or set `forward` in the request")
     static let diskFull: KvError = KvError(

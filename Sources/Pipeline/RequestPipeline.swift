@@ -25,8 +25,9 @@ package final class RequestPipeline: Sendable {
     }
 
     let host: any PipelineHost
-    /// `nil` on a controller node, which only forwards.
+    /// `nil` on a controller node or a gateway, which only forward.
     let group: (any GroupReplica)?
+    let gateway: (any GatewayPeer)?
     package let waits: WaitCoordinator?
     let routes: ShardRoutes
     /// `--forward`.
@@ -44,12 +45,14 @@ package final class RequestPipeline: Sendable {
     let forwardedLargeResults: Mutex<[GroupID: AnswerGate]> = Mutex([:])
 
     package init(
-        _ host: any PipelineHost, group: (any GroupReplica)?, routes: ShardRoutes = ShardRoutes(),
+        _ host: any PipelineHost, group: (any GroupReplica)?, gateway: (any GatewayPeer)? = nil,
+        routes: ShardRoutes = ShardRoutes(),
         forwardsByDefault: Bool, work: OpenWork = OpenWork()
     ) {
-        self.work = work
+        (self.work, self.gateway) = (work, gateway)
         (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
-        waits = group.map { WaitCoordinator(host, $0, routes) }
+        let peer: (any ClusterPeer)? = group ?? gateway
+        waits = peer.map { WaitCoordinator(host, $0, group, routes) }
     }
 
     package func adopt(_ map: ShardMap) {

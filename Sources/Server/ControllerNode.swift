@@ -47,17 +47,18 @@ public final class ControllerNode: Sendable {
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
         let placement = makePlacement(ControllerHandle(service: controller, activator: activator))
+        let pages = status.pages(memory: memory)
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             access: node.access,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
                 controller, AuthService(node: node, editor: controller.policyEditor(placement)),
-                status, KvService(handler: pipeline),
+                status, KvService(handler: pipeline), ReplicaService(pages: pages),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ] + (placement?.services ?? []), connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
-        do { http = try await status.serveHTTP(connectionsMax: descriptors.http, memory: memory) } catch {
+        do { http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory) } catch {
             await node.stop { [listener] in await listener.stop() }
             throw error
         }

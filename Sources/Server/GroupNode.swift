@@ -58,19 +58,19 @@ public final class GroupNode: Sendable {
             arrivals.complete(&status)
             status.redis = meters?.report
         }
+        let pages = status.pages(memory: memory, requeuer: meters.map { _ in pipeline.requeuer })
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             access: node.access,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
-                KvService(handler: pipeline),
+                KvService(handler: pipeline), ReplicaService(pages: pages),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
-                AuthService(node: node, editor: nil), RelayService(group: group, broker: broker, waits: waits),
+                AuthService(node: node, editor: nil), RelayService(backend: group, broker: broker, waits: waits),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do {
-            http = try await status.serveHTTP(
-                connectionsMax: descriptors.http, memory: memory, requeuer: meters.map { _ in pipeline.requeuer })
+            http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory)
             if let meters, let port = options.respPort {
                 redis = try await RedisService(group, pipeline, broker, memory: memory.clients, meters: meters) {
                     try await status.status()
@@ -85,9 +85,9 @@ public final class GroupNode: Sendable {
         node.log.info(
             "node \(options.id) of group \(options.gid) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
-            Task { await broker.run() },
             Task {
                 while (try? await Task.sleep(for: .seconds(1))) != nil {
+                    broker.tick()
                     group.waitLinks.keepOnly(group.mappedNodes.union(pipeline.tick()))
                 }
             },

@@ -17,6 +17,16 @@ package struct AskedNode {
 }
 
 extension ClusterOptions {
+    /// The nodes at these addresses. The addresses of managed hosts stand for all members of their controller.
+    package func resolvedStatuses(_ addresses: [String], gid: GroupID = .controller) async -> [AskedNode] {
+        let nodes = await nodeStatuses(addresses, gid: gid)
+        let gateways = nodes.compactMap(\.status).filter { $0.controllersBehindGateway != nil }
+        // A host that is cut off may have an outdated list.
+        let gateway = gateways.first { !$0.leaderAddress.isEmpty } ?? gateways.first
+        guard let controllers = gateway?.controllersBehindGateway else { return nodes }
+        return await nodeStatuses(controllers)
+    }
+
     /// Prints refusals, because the node would otherwise just look offline.
     package func nodeStatuses(_ addresses: [String], gid: GroupID = .controller, exact: Bool = false) async
         -> [AskedNode]

@@ -1,9 +1,11 @@
-internal import Client
+package import Client
 package import FlotillaTLS
 public import Keyspace
 
 /// What a dashboard is told when it starts.
 public struct DashboardOptions: Sendable {
+    package typealias HostLister = @Sendable (ControllerClient) async throws -> (any Encodable & Sendable)?
+
     public var listen: Address
     /// The controllers' addresses.
     public var controllers: [String]
@@ -17,6 +19,8 @@ public struct DashboardOptions: Sendable {
     package var tls: ServerTLS?
     /// While authentication is off, serve requests without a client certificate.
     package var allowsAnonymous: Bool = true
+    /// Returns the body of `/api/hosts`, or `nil` for a cluster without managed hosts.
+    package var listHosts: HostLister?
 
     var security: ClientSecurity { ClientSecurity(OutgoingSecurity(tls?.certificates)) }
 

@@ -91,7 +91,9 @@ final class Logins: Sendable {
         let now: ContinuousClock.Instant = .now
         if let last = session.verified.withLock({ $0 }), now - last.at < Self.recheckInterval { return last.status }
         var failure: ClientError = ClientError(.unavailable, "no node responds")
-        for address in observer.responsiveNodes.prefix(Self.nodesTriedMax) {
+        let nodes = observer.responsiveNodes.prefix(Self.nodesTriedMax)
+        // While nobody polls, all of those nodes may be replaced.
+        for address in nodes + options.controllers.prefix(1).filter({ !nodes.contains($0) }) {
             do {
                 let status: AuthStatus = try await session.status.authStatus(at: address)
                 session.verified.withLock { $0 = (status, now) }

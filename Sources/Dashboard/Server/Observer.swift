@@ -43,10 +43,9 @@ final class Observer: Sendable {
     func observe() async -> Observation {
         async let answer = query()
         // Nodes are asked while the map is awaited: they may be all that is left to see, and what hangs must not add up.
-        let controllers = known.withLock { $0 }
         let before = targets(lastConfig.withLock { $0 })
-        async let seen = ask(
-            controllers.enumerated().map { Target(gid: 0, place: $0.offset, address: $0.element) } + before)
+        async let seen = ask(before)
+        async let members = askControllers()
         let result: Observation.ConfigResult
         switch await answer {
         case .success(let config):
@@ -56,7 +55,7 @@ final class Observer: Sendable {
         }
         let now = targets(lastConfig.withLock { $0 })
         let asked = Set(before)
-        let nodes = await seen + ask(now.filter { !asked.contains($0) })
+        let nodes = await members + seen + ask(now.filter { !asked.contains($0) })
         learnControllers(nodes)
         responsive.withLock { $0 = nodes.compactMap { if case .answered = $0.result { $0.address } else { nil } } }
         silent.withLock {
@@ -65,6 +64,22 @@ final class Observer: Sendable {
         status.keepOnly(now.map(\.address) + known.withLock { $0 })
         return Observation(
             at: UInt64(max(0, Date().timeIntervalSince1970 * 1000)), config: result, nodes: nodes)
+    }
+
+    /// A managed host's address stands for all members of its controller.
+    private func askControllers() async -> [NodeObservation] {
+        func askKnown() async -> [NodeObservation] {
+            await ask(known.withLock { $0 }.enumerated().map { Target(gid: 0, place: $0.offset, address: $0.element) })
+        }
+        let nodes = await askKnown()
+        for node in nodes {
+            guard case .answered(let status) = node.result, let members = status.controllersBehindGateway else {
+                continue
+            }
+            known.withLock { $0 = members }
+            return await askKnown()
+        }
+        return nodes
     }
 
     private func targets(_ config: HeldMap?) -> [Target] {

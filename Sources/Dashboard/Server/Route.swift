@@ -5,6 +5,7 @@ enum Route: String {
     case health = "/healthz"
     case dashboard = "/api/dashboard"
     case topology = "/api/topology"
+    case hosts = "/api/hosts"
     case metrics = "/api/metrics"
     case moves = "/api/moves"
     case events = "/api/events"
@@ -33,7 +34,8 @@ enum Route: String {
         case .health: .anyone
         // The cluster checks each key against the viewer's credentials.
         case .getKey, .scanKeys, .unknownAPI: .authenticated
-        case .page, .dashboard, .topology, .metrics, .moves, .events, .history, .stream, .plan, .shardContent: .monitor
+        case .page, .dashboard, .topology, .hosts, .metrics, .moves, .events, .history, .stream, .plan, .shardContent:
+            .monitor
         case .moveShard: .admin
         }
     }

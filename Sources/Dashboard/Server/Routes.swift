@@ -12,11 +12,13 @@ internal import Synchronization
 /// The API of `docs/reference/dashboard-api.md`, and the pages.
 struct Routes: Sendable {
     let logins: Logins
-    let view: ClusterView
-    let updates: Broadcast
+    let poller: Poller
     let allowActions: Bool
+    let listHosts: DashboardOptions.HostLister?
     let requests: RequestGuard
     private let checks = ContentChecks()
+
+    private var view: ClusterView { poller.view }
 
     func answer(_ question: HTTPQuestion) async -> HTTPAnswer {
         do {
@@ -61,6 +63,7 @@ struct Routes: Sendable {
     // MARK: - Questions
 
     private func serve(_ route: Route, _ question: HTTPQuestion, for viewer: Viewer) async throws -> HTTPAnswer {
+        if ![.health, .page, .hosts, .unknownAPI].contains(route) { await poller.use() }
         let keys: KeyReader = KeyReader(client: viewer.session.keys, view: view)
         switch route {
         case .health: return .text(200, "ok\n")
@@ -68,6 +71,11 @@ struct Routes: Sendable {
         case .moveShard: return try await move(question, viewer.session.controller)
         case .dashboard: return .json(200, view.current(for: viewer.rights).dashboard())
         case .topology: return .json(200, view.current.topology())
+        case .hosts:
+            guard let hosts = try await listHosts?(viewer.session.controller) else {
+                return .json(200, ["managed": false])
+            }
+            return .json(200, hosts)
         case .metrics: return .json(200, view.current(for: viewer.rights).metrics())
         case .moves: return .json(200, view.current.moves())
         case .events:
@@ -79,7 +87,7 @@ struct Routes: Sendable {
         case .stream:
             // Before the first look there is nothing to begin with.
             let first = view.current.sequence > 0 ? try view.frame(for: .unrestricted) : nil
-            guard let stream = updates.listen(beginningWith: first) else {
+            guard let stream = poller.updates.listen(beginningWith: first) else {
                 throw APIError(.unavailable, "\(Broadcast.listenersMax) streams are open already")
             }
             return .guarded(

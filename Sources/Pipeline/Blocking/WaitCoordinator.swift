@@ -41,7 +41,9 @@ package final class WaitCoordinator: Sendable {
     /// The longest wait for the attempts of clients that were woken together.
     package static let roundMillisecondsMax: UInt64 = 250
 
-    private let group: any GroupReplica
+    private let peer: any ClusterPeer
+    /// `nil` on a gateway.
+    private let group: (any GroupReplica)?
     private let host: any PipelineHost
     private let routes: ShardRoutes
     /// While no client waits, a write costs one atomic load.
@@ -51,8 +53,8 @@ package final class WaitCoordinator: Sendable {
     private let localAttempts: WakeOrder<BlockingAttempt>
     private let proposals: WakeOrder<(request: Request, pipeline: RequestPipeline)>
 
-    init(_ host: any PipelineHost, _ group: any GroupReplica, _ routes: ShardRoutes) {
-        (self.host, self.group, self.routes) = (host, group, routes)
+    init(_ host: any PipelineHost, _ peer: any ClusterPeer, _ group: (any GroupReplica)?, _ routes: ShardRoutes) {
+        (self.host, self.peer, self.group, self.routes) = (host, peer, group, routes)
         localAttempts = WakeOrder(host) { BlockingAttempt.execute($0[...]) }
         proposals = WakeOrder(host) { held in
             var submission = held[0].pipeline.newSubmission()
@@ -98,7 +100,7 @@ package final class WaitCoordinator: Sendable {
     }
 
     private func send(_ message: WaitMessage, to node: String) {
-        if node == group.address { receive(message, from: node) } else { group.send(message, to: node) }
+        if node == peer.address { receive(message, from: node) } else { peer.send(message, to: node) }
     }
 
     // MARK: - On the client's node
@@ -138,7 +140,7 @@ package final class WaitCoordinator: Sendable {
 
     private func register(_ id: UInt64) {
         guard let wait = local.withLock({ $0[id] }), let key = wait.client.keys.first else { return }
-        let members = Set(owners(of: key) + [group.address]).sorted()
+        let members = Set(owners(of: key) + [peer.address]).sorted()
         local.withLock { $0[id]?.members = members }
         for member in members { send(.wait(wait.client, waited: now - wait.since), to: member) }
     }
@@ -191,7 +193,7 @@ package final class WaitCoordinator: Sendable {
 
     /// Reads the keys before it wakes anyone, because a futile attempt would cost a log entry.
     private func probe(_ keys: [[UInt8]]) {
-        guard group.isLeader else { return }
+        guard let group, group.isLeader else { return }
         let started = state.withLock { state in
             keys.filter { key in
                 state.queues.hasClients(on: key)
@@ -214,7 +216,7 @@ package final class WaitCoordinator: Sendable {
             let version = record?.version ?? 0
             for (queue, length) in state.withLock({ $0.queues.lengths(on: key, exists: record != nil) }) {
                 var count = queue == nil ? length : 1
-                if let queue, length > 1, group.knownVersion.supports(.wakeBatches) {
+                if let queue, length > 1, peer.knownVersion.supports(.wakeBatches) {
                     let shard = Slot.shard(of: key, shardCount: shardCount)
                     // Without a count, the first client tries, and its attempt reports the error.
                     let elements = try? record?.availableElements(

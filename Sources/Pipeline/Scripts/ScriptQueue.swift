@@ -66,9 +66,12 @@ final class ScriptQueue: Sendable {
 
     private func schedule(_ retries: [ScriptJob], _ pipeline: RequestPipeline) {
         let lead = retries.map { $0.lead }.max() ?? 0
-        let isScheduled = pipeline.group.map { group in
-            group.runScripts(in: lane) { self.run(ScriptRound(pipeline, group, $0, self.lane, lead: lead), retries) }
-        }
+        let isScheduled =
+            pipeline.group.map { group in
+                group.runScripts(in: lane) {
+                    self.run(ScriptRound(pipeline, group, $0, self.lane, lead: lead), retries)
+                }
+            } ?? pipeline.gateway?.runScripts(in: lane) { self.checkNext(with: $0, pipeline) }
         guard isScheduled != true else { return }
         if lane == .writing { pipeline.writeGate.hold([]) }
         let waiting = state.withLock { exchange(&$0, with: ([], 0, false)).jobs }
@@ -84,15 +87,25 @@ final class ScriptQueue: Sendable {
             }
         }
         round.commit { [self, remaining, pipeline = round.pipeline] conflicts in
-            let jobs = (conflicts + remaining).map(Job.run)
-            let hasMore = state.withLock { state in
-                state.jobs.prepend(contentsOf: jobs)
-                state.bytes = jobs.reduce(state.bytes) { $0 + $1.bytes }
-                state.isRunning = !state.jobs.isEmpty
-                return state.isRunning
-            }
-            if hasMore { startRound(pipeline) }
+            endRound(requeuing: (conflicts + remaining).map(Job.run), pipeline)
         }
+    }
+
+    /// A gateway forwards scripts, so it only compiles them.
+    private func checkNext(with interpreter: any ScriptInterpreter, _ pipeline: RequestPipeline) {
+        let job = takeJob()
+        if case .check(let source, let done)? = job { done(interpreter.check(source)) } else { job?.refuse(pipeline) }
+        endRound(requeuing: [], pipeline)
+    }
+
+    private func endRound(requeuing jobs: [Job], _ pipeline: RequestPipeline) {
+        let hasMore = state.withLock { state in
+            state.jobs.prepend(contentsOf: jobs)
+            state.bytes = jobs.reduce(state.bytes) { $0 + $1.bytes }
+            state.isRunning = !state.jobs.isEmpty
+            return state.isRunning
+        }
+        if hasMore { startRound(pipeline) }
     }
 
     private func takeJob() -> Job? {

@@ -11,7 +11,7 @@ extension RequestPipeline {
         if request.caller.isGone { return .dropped }
         if let error = checkLimits(request) { return error }
         // The owner checks its own state for a forwarded request.
-        guard request.routing != .remote, group != nil else { return nil }
+        guard request.routing != .remote, group != nil else { return gateway?.refusal }
         if request.isRead {
             // Reads of collections have always worked before version 3, where they find nothing.
             return request.checkTransactions {
@@ -41,13 +41,17 @@ extension RequestPipeline {
         }
     }
 
+    private var knownVersion: ClusterVersion? { group?.knownVersion ?? gateway?.knownVersion }
+
     /// Every node of the cluster supports a feature once any group has activated its version.
-    func supports(_ feature: ClusterFeature) -> Bool { group?.knownVersion.supports(feature) ?? false }
+    func supports(_ feature: ClusterFeature) -> Bool { knownVersion?.supports(feature) ?? false }
 
     func versionError(_ transaction: Transaction) -> KvError? {
         let oldest = ClusterVersion.supported.lowerBound
-        guard transaction.versionError(at: group?.knownVersion ?? oldest) != nil else { return nil }
-        guard let error = transaction.versionError(at: group?.activeVersion ?? oldest) else { return nil }
+        guard transaction.versionError(at: knownVersion ?? oldest) != nil else { return nil }
+        guard let error = transaction.versionError(at: group?.activeVersion ?? knownVersion ?? oldest) else {
+            return nil
+        }
         // A replica without a leader, such as a new one, may not know the cluster's version yet.
         if let group, !group.isLeader, case let outage = group.notLeader(), outage.code != .notLeader { return outage }
         return error

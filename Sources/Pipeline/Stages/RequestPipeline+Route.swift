@@ -43,7 +43,7 @@ extension RequestPipeline {
             return false
         }
         guard let group else {
-            reply(to: request, .failed(.controllerHasNoKeys))
+            reply(to: request, .failed(gateway == nil ? .controllerHasNoKeys : .gatewayHasNoKeys))
             return true
         }
         let refusal: KvError? =

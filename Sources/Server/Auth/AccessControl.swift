@@ -39,6 +39,11 @@ package final class AccessControl: Sendable {
         }
     }
 
+    /// Refuses clients until a leader has confirmed the policy.
+    func requireConfirmation() {
+        current.withLock { $0 = Authorizer($0.policy, isConfirmed: false, listener: $0.listener) }
+    }
+
     /// Checks a permission, and audits the denial of an authenticated caller.
     func require(
         _ permission: Permission, for action: String, of principal: Principal, from address: String

@@ -93,7 +93,12 @@ package enum MetricsPage {
         }
         if let redis = status.redis { self.redis(redis, &page) }
         shards(status.shards, &page)
-        page.gauge("process_start_time_seconds", "Process start time in Unix seconds.", Double(status.startedAt) / 1000)
+        self.process(process, startedAt: status.startedAt, memory, &page)
+        return page.text
+    }
+
+    static func process(_ process: ProcessUsage, startedAt: UInt64, _ memory: MemoryUsage, _ page: inout MetricsText) {
+        page.gauge("process_start_time_seconds", "Process start time in Unix seconds.", Double(startedAt) / 1000)
         page.gauge("process_resident_memory_bytes", "Resident memory.", process.residentBytes)
         page.gauge(
             "flotilla_memory_held_bytes", "Memory held by requests and responses.",
@@ -102,7 +107,6 @@ package enum MetricsPage {
         page.gauge("process_open_fds", "Open file descriptors.", process.openDescriptors)
         page.gauge("process_max_fds", "File descriptor limit.", process.descriptorsMax)
         page.counter("process_cpu_seconds_total", "User and system CPU time.", process.cpuSeconds)
-        return page.text
     }
 
     private static func versions(_ versions: NodeStatus.Versions, _ page: inout MetricsText) {
@@ -125,7 +129,7 @@ package enum MetricsPage {
         page.counter("flotilla_consistency_repairs_total", "Damaged copies replaced on this node.", counts.repairs)
     }
 
-    private static func redis(_ usage: NodeStatus.Redis, _ page: inout MetricsText) {
+    static func redis(_ usage: NodeStatus.Redis, _ page: inout MetricsText) {
         page.gauge("flotilla_redis_connections", "Open Redis connections.", usage.connections)
         page.counter("flotilla_redis_commands_total", "Redis commands received.", usage.commands)
         page.counter(

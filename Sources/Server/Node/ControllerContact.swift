@@ -1,5 +1,4 @@
 internal import Engines
-internal import Glibc
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -12,6 +11,7 @@ internal import Synchronization
 final class ControllerContact: Sendable {
     /// Longer than an election.
     private static let outageMilliseconds: UInt64 = 3_000
+    private static let file: String = "CONTROLLERS"
 
     private struct State {
         var failingSince: UInt64?
@@ -32,13 +32,11 @@ final class ControllerContact: Sendable {
 
     /// A missing or damaged file leaves the node with its flags.
     static func storedMembers(in directory: String) -> [String] {
-        let bytes: [UInt8] = (try? readFile(path(in: directory), limit: 1 << 16)) ?? []
+        let bytes: [UInt8] = (try? readFile("\(directory)/\(file)", limit: 1 << 16)) ?? []
         return bytes.split(separator: 10).map { String(decoding: $0, as: UTF8.self) }.filter {
             Address(toCall: $0) != nil
         }
     }
-
-    private static func path(in directory: String) -> String { "\(directory)/CONTROLLERS" }
 
     var isLost: Bool { state.withLock { $0.isLost } }
 
@@ -61,12 +59,7 @@ final class ControllerContact: Sendable {
         if wasLost { log.info("the controller is reachable again") }
         guard !members.isEmpty, Set(members) != known else { return }
         do {
-            try await offload { [directory] in
-                let path: String = Self.path(in: directory)
-                try writeFile(path + ".new", Array((members.joined(separator: "\n") + "\n").utf8), sync: true)
-                guard rename(path + ".new", path) == 0 else { throw ioError(path) }
-                try syncDirectory(directory)
-            }
+            try await replaceFile(Self.file, in: directory, with: Array((members.joined(separator: "\n") + "\n").utf8))
             state.withLock { $0.members = Set(members) }
         } catch {
             log.warning("cannot store the controller's addresses: \(error)")

@@ -18,11 +18,15 @@ extension AccessControl {
         guard hasTLS || !policy.isEnabled else {
             throw .mismatch("\(options.directory) has authentication enabled, which needs TLS; give --certs-dir")
         }
+        self.init(options, policy, isConfirmed: !hasTLS, log: log)
+    }
+
+    convenience init(_ options: ServeOptions, _ policy: AuthPolicy, isConfirmed: Bool, log: Logger) {
         var auditLog: Logger = log
-        if hasTLS { auditLog.logLevel = .notice }
+        if options.tls != nil { auditLog.logLevel = .notice }
         self.init(
             Authorizer(
-                policy, isConfirmed: !hasTLS,
+                policy, isConfirmed: isConfirmed,
                 listener: Authorizer.Listener(
                     requiresTLS: options.requiresTLS, allowsAnonymous: options.allowsAnonymous)),
             auditLog: auditLog)

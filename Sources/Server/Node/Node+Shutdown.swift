@@ -5,15 +5,26 @@ internal import RaftHost
 internal import RaftLog
 
 extension Node {
-    /// Performs the steps of a `Shutdown`, and waits until clients have their responses. `stop` follows.
+    /// `stop` follows.
     func drain(_ grpc: GRPCListener, _ http: HTTPListener?, redis: RedisListener?) async {
         var shutdown = Shutdown(work, hasRedisPeers: redis != nil && !fellows.isEmpty)
+        await shutdown.perform(
+            grpc, http, redis, log: log, isLeader: { host?.status.role == .leader }, transfer: { host?.handOver() })
+    }
+}
+
+extension Shutdown {
+    /// Performs all steps, and waits until clients have their responses.
+    mutating func perform(
+        _ grpc: GRPCListener, _ http: HTTPListener?, _ redis: RedisListener?, log: Logger,
+        isLeader: () -> Bool = { false }, transfer: () -> Void = {}
+    ) async {
         let closeTime = ContinuousClock.now + .milliseconds(Shutdown.deadlines.close)
         repeat {
-            switch shutdown.advance(now: HostClock.monotonic(), isLeader: host?.status.role == .leader) {
+            switch advance(now: HostClock.monotonic(), isLeader: isLeader()) {
             case nil: break
             case .drainConnections: redis?.drain()
-            case .transferLeadership: host?.handOver()
+            case .transferLeadership: transfer()
             case .closeConnections: redis?.stop()
             case .stop(let isComplete):
                 if !isComplete { log.warning("stopping with unfinished requests; their outcome is unknown") }

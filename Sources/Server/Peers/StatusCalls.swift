@@ -10,6 +10,9 @@ struct StatusCalls: Sendable {
 
     init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
+    /// Closes the connections to all other nodes.
+    func keepOnly(_ addresses: [String]) { connections.keepOnly(Set(addresses.compactMap { Address(toCall: $0) })) }
+
     /// `nil`: it doesn't answer.
     func status(of address: String, isBrief: Bool = false) async -> NodeStatus? {
         guard let endpoint = Address(toCall: address) else { return nil }

@@ -25,7 +25,7 @@ final class LocalGroup: GroupReplica {
         (self.node, self.source, self.target) = (node, source, target)
         (layout, metrics, fence, integrity) = (node.layout, node.metrics, node.fence, node.integrity)
         space = node.space.account
-        waitLinks = node.makeRelayLinks()
+        waitLinks = RelayLinks(from: node.options.address, security: node.options.outgoing) { node.clusterID }
     }
 
     var map: ShardMap? { routes.map }

@@ -3,10 +3,9 @@ internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import Keyspace
 internal import RaftHost
-internal import RaftLog
 internal import Synchronization
 
-/// Delivers publications to this node's subscribers, and broadcasts those of its clients to all other group nodes.
+/// Delivers publications to this node's subscribers, and broadcasts those of its clients to its peers.
 ///
 /// Subscriptions are local, so elections and migrations do not affect them.
 final class PubSubBroker: Sendable {
@@ -17,7 +16,7 @@ final class PubSubBroker: Sendable {
     private static let listedBytesMax: Int = 3 << 20
     private static let batchBytesMax: Int = 128 << 10
 
-    private let group: LocalGroup
+    private let backend: any RedisBackend
     private let links: RelayLinks
     private let tables: Mutex<[Topic.Kind: Table]> = Mutex([:])
     private let sequence: Mutex<UInt64> = Mutex(0)
@@ -26,13 +25,13 @@ final class PubSubBroker: Sendable {
     /// Nodes outside the shard map that serve Redis clients, with the ends of their leases.
     private let guests: Mutex<[String: UInt64]> = Mutex([:])
 
-    init(_ group: LocalGroup) {
-        self.group = group
-        links = group.node.makeRelayLinks()
+    init(_ backend: any RedisBackend) {
+        self.backend = backend
+        links = RelayLinks(from: backend.options.address, security: backend.options.outgoing) { backend.clusterID }
     }
 
     private var peers: Set<String> {
-        group.mappedNodes.union(guests.withLock { Array($0.keys) }).subtracting([group.node.options.address])
+        backend.relayPeers.union(guests.withLock { Array($0.keys) }).subtracting([backend.options.address])
     }
 
     func set(_ subscriber: Mailbox, isSubscribed: Bool, to topic: Topic) {
@@ -125,26 +124,11 @@ final class PubSubBroker: Sendable {
         guests.withLock { $0[address] = HostClock.monotonic() + Self.guestLeaseMilliseconds }
     }
 
-    /// Keeps publications coming while this node's group has not joined or has left.
-    func run() async {
-        while (try? await Task.sleep(for: .seconds(1))) != nil {
-            guests.withLock { $0 = $0.filter { $0.value > HostClock.monotonic() } }
-            links.keepOnly(peers)
-            guard group.node.options.respPort != nil, !group.mappedNodes.contains(group.node.options.address) else {
-                continue
-            }
-            let members: [String] = group.node.host?.status.membership.members.map { $0.address } ?? []
-            for peer in peers.union(members) { links.send([.listen], to: peer) }
-        }
-    }
-}
-
-extension LocalGroup {
-    var mappedNodes: Set<String> { Set(map?.groups.values.flatMap { $0.addresses } ?? []) }
-}
-
-extension Node {
-    func makeRelayLinks() -> RelayLinks {
-        RelayLinks(from: options.address, security: options.outgoing) { self.clusterID }
+    /// Expires and renews leases. Call it every second.
+    func tick() {
+        guests.withLock { $0 = $0.filter { $0.value > HostClock.monotonic() } }
+        let peers = peers
+        links.keepOnly(peers)
+        for peer in backend.leaseGrantors(among: peers) { links.send([.listen], to: peer) }
     }
 }

@@ -4,7 +4,7 @@ internal import Glibc
 internal import Keyspace
 
 /// Runs what blocks on a thread of its own, off the cooperative pool.
-func offload<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
+package func offload<Result: Sendable>(_ body: @escaping @Sendable () throws -> Result) async throws -> Result {
     try await withCheckedThrowingContinuation { continuation in
         DispatchQueue.global().async {
             continuation.resume(with: Swift.Result { try body() })

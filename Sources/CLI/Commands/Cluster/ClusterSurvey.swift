@@ -37,7 +37,7 @@ struct ClusterSurvey {
         async -> [AskedNode]
     {
         func query(_ addresses: [String]) async -> [AskedNode] {
-            await cluster.nodeStatuses(addresses, gid: gid).map { node in
+            await cluster.resolvedStatuses(addresses, gid: gid).map { node in
                 var node: AskedNode = node
                 if node.status?.gid != gid || node.status?.clusterID != clusterID { node.status = nil }
                 return node
@@ -46,7 +46,7 @@ struct ClusterSurvey {
         let listed: [AskedNode] = await query(addresses)
         let newest: NodeStatus? = listed.compactMap(\.status).max { $0.lastApplied < $1.lastApplied }
         let members: [String] = newest?.members.map(\.address) ?? []
-        return members.isEmpty || members == addresses ? listed : await query(members)
+        return members.isEmpty || members == listed.map(\.address) ? listed : await query(members)
     }
 
     func party(_ gid: GroupID) -> Party { Party(clusterID: clusterID, gid: gid, identity: []) }

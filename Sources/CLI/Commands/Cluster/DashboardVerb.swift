@@ -89,6 +89,8 @@ struct DashboardActions: ParsableArguments {
 
 func startDashboard(_ options: DashboardOptions, logLevel: Logger.Level) async throws -> DashboardServer {
     let logger: Logger = ServerLog.logger(logLevel)
+    var options = options
+    options.listHosts = HostsReport.fetch
     do { return try await DashboardServer(options, version: ServerVersion.current, log: logger) } catch {
         ServerLog.report("\(error)")
         throw Exit.unavailable

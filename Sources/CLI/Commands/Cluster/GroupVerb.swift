@@ -221,8 +221,11 @@ struct MemberVerb: AsyncParsableCommand {
         @OptionGroup var target: Target
 
         func run() async throws {
-            let address = try await target.address()
+            var address = try await target.address()
             let client = target.cluster.makeStatusClient()
+            if let status = try? await client.node(address), let controllers = status.controllersBehindGateway {
+                address = status.leaderAddress.isEmpty ? controllers[0] : status.leaderAddress
+            }
             try target.show(try await report { () throws(ClientError) in try await client.members(address) })
         }
     }

@@ -2,6 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
 import FlotillaSharding
 internal import Keyspace
 
@@ -32,7 +34,8 @@ struct HealthCommand: AsyncParsableCommand {
     }
 
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Exit with 0 only if this node, HOST:PORT, could restart and its group keeps a caught-up quorum.")
+    @Option(
+        help: "Exit with 0 only if this host or node, HOST:PORT, could restart and its groups keep a caught-up quorum.")
     var canStop: String?
 
     func validate() throws { if let canStop { try requireAddress(canStop, "--can-stop") } }
@@ -40,7 +43,13 @@ struct HealthCommand: AsyncParsableCommand {
     func run() async throws {
         var map: ShardMap?
         var problems: [GroupHealth.Problem] = []
-        do throws(ClientError) { map = try await cluster.makeController().query().map } catch {
+        var hosts: HostHealth?
+        do throws(ClientError) {
+            let controller = cluster.makeController()
+            let current = try await controller.query().map
+            hosts = try await controller.hosts().map(HostHealth.init)
+            map = current
+        } catch {
             guard error.code == .unavailable else { throw error }
             problems.append(
                 .init(
@@ -48,20 +57,21 @@ struct HealthCommand: AsyncParsableCommand {
                     remedy: "restore the controller, or correct --endpoints"))
         }
         if let unassigned = map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {
-            problems.append(
-                .init("cluster", "\(unassigned) shards have no group", remedy: "run `flotilla controller join`"))
+            let remedy = hosts == nil ? "run `flotilla controller join`" : HostHealth.waitRemedy
+            problems.append(.init("cluster", "\(unassigned) shards have no group", remedy: remedy))
         }
         let groups: [GroupHealth] = try await survey(map)
-        problems += groups.flatMap { $0.problems }
+        problems += hosts?.problems(of: groups) ?? groups.flatMap(\.problems)
         var report: Report = Report(
             healthy: problems.isEmpty,
             groups: groups.map {
                 .init(
                     groupId: $0.gid, leader: $0.leader?.address, nodes: $0.members.count, ready: $0.readyMembers.count)
             },
-            problems: problems, warnings: groups.flatMap(\.warnings))
+            problems: problems, warnings: hosts?.warnings(of: groups) ?? groups.flatMap(\.warnings))
         if let canStop {
-            report.reason = map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups)
+            report.reason =
+                map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups, hosts)
             report.canStop = report.reason == nil
         }
         try cluster.format == .json
@@ -83,7 +93,7 @@ struct HealthCommand: AsyncParsableCommand {
     private func survey(_ gid: GroupID, at addresses: [String], clusterID: [UInt8]?) async throws -> GroupHealth {
         let nodes: [AskedNode] =
             if let clusterID { await ClusterSurvey.members(of: gid, at: addresses, clusterID: clusterID, cluster) } else
-            { await cluster.nodeStatuses(addresses) }
+            { await cluster.resolvedStatuses(addresses) }
         if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
         let first: GroupHealth = GroupHealth(
             gid: gid, members: nodes.map { .init(address: $0.address, status: $0.status, refusal: $0.refusal) })
@@ -101,12 +111,19 @@ struct HealthCommand: AsyncParsableCommand {
             }, earlier: first)
     }
 
-    private func refusalToStop(_ address: String, _ groups: [GroupHealth]) async throws -> String? {
+    private func refusalToStop(_ address: String, _ groups: [GroupHealth], _ hosts: HostHealth?) async throws -> String?
+    {
+        if let host = hosts?.host(at: address) { return await refusalToStop(host, groups) }
         if let group = groups.first(where: { $0.members.contains { $0.address == address } }) {
             return await refusalToStop(address, in: group)
         }
-        // The node may have another name in its group.
-        if let status = await cluster.nodeStatuses([address]).first?.status,
+        // The cluster may know it under another name.
+        let status = await cluster.nodeStatuses([address]).first?.status
+        if let status, status.clusterID == hosts?.listing.registry.clusterID, let host = hosts?.host(at: status.address)
+        {
+            return await refusalToStop(host, groups)
+        }
+        if let status,
             let group = groups.first(where: { $0.gid == status.gid }),
             let member = group.members.first(where: {
                 $0.status?.id == status.id && $0.status?.clusterID == status.clusterID
@@ -114,15 +131,32 @@ struct HealthCommand: AsyncParsableCommand {
         {
             return await refusalToStop(member.address, in: group)
         }
-        note(
-            "flotilla: \(address) is not a member of this cluster; `group status` and `controller status` list the addresses"
-        )
+        let commands = (hosts == nil ? "" : "`host list`, ") + "`group status` and `controller status`"
+        note("flotilla: \(address) is not a member of this cluster; \(commands) list the addresses")
         throw Exit.notFound
+    }
+
+    private func refusalToStop(_ host: HostOverview.Host, _ groups: [GroupHealth]) async -> String? {
+        let addresses = Set(host.replicas.map(\.address))
+        for group in groups {
+            if group.readyMembers.count(where: { addresses.contains($0.address) }) > 1 {
+                return "it has two members of \(group.name) until placement has removed one"
+            }
+            for member in group.members where addresses.contains(member.address) {
+                if let refusal = await refusalToStop(member.address, in: group) { return refusal }
+            }
+        }
+        let gateway = await cluster.nodeStatuses([host.address]).first
+        return gateway?.status == nil ? gateway?.refusal : await restartProblem(at: host.address)
     }
 
     private func refusalToStop(_ address: String, in group: GroupHealth) async -> String? {
         if let refusal = group.refusalToStop(address) { return refusal }
         guard group.members.contains(where: { $0.address == address && $0.status != nil }) else { return nil }
+        return await restartProblem(at: address)
+    }
+
+    private func restartProblem(at address: String) async -> String? {
         do throws(ClientError) {
             let problem = try await cluster.makeStatusClient().restartProblem(at: address)
             return problem.map { "it could not restart with its current files: \($0)" }

@@ -38,7 +38,7 @@ struct SuccessorOption: ParsableArguments {
     @Option(help: "The new leader's ID or HOST:PORT (default: the most up-to-date other voter).") var to: String?
 
     fileprivate func transfer(_ gid: GroupID?, via addresses: [String], _ cluster: ClusterOptions) async throws {
-        let nodes: [AskedNode] = await cluster.nodeStatuses(addresses)
+        let nodes: [AskedNode] = await cluster.resolvedStatuses(addresses)
         guard
             let status = nodes.compactMap({ $0.status }).filter({ !$0.leaderAddress.isEmpty }).max(by: {
                 $0.term < $1.term

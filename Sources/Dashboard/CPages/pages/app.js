@@ -9,13 +9,14 @@ import { problems, severityMarks } from "./problems.js";
 import { address, onRoute, pageNames, route } from "./route.js";
 import { tickTimes, useClock } from "./times.js";
 import { Events, EventList } from "./events.js";
+import { Hosts } from "./hosts.js";
 import { Keys } from "./keys.js";
 import { Moves } from "./moves.js";
 import { Overview } from "./overview.js";
 import { Shards } from "./shards.js";
 import { Topology } from "./topology.js";
 
-const makers = { overview: Overview, topology: Topology, shards: Shards, moves: Moves, events: Events, keys: Keys };
+const makers = { overview: Overview, hosts: Hosts, topology: Topology, shards: Shards, moves: Moves, events: Events, keys: Keys };
 
 const feed = new Feed();
 const context = { feed, samples: new Samples(), events: new EventList(), redraw };

@@ -3,7 +3,7 @@
 
 const listeners = [];
 
-export const pageNames = ["overview", "topology", "shards", "moves", "events", "keys"];
+export const pageNames = ["overview", "hosts", "topology", "shards", "moves", "events", "keys"];
 
 export function route() {
   const [name, query = ""] = decodeHash().split("?", 2);

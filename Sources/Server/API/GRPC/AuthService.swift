@@ -19,12 +19,7 @@ struct AuthService<Machine: StateMachine>: Flotilla_V1_Auth.SimpleServiceProtoco
     }
 
     func whoAmI(request: Flotilla_V1_WhoAmIRequest, context: ServerContext) async throws -> Flotilla_V1_WhoAmIResponse {
-        let authorizer: Authorizer = node.access.authorizer
-        var response: Flotilla_V1_WhoAmIResponse = Flotilla_V1_WhoAmIResponse()
-        response.enabled = authorizer.policy.isEnabled
-        response.user = RoutedCall.principal.description
-        response.permissions = Flotilla_V1_Permissions(try authorizer.rights(of: RoutedCall.principal).grants)
-        return response
+        try Flotilla_V1_WhoAmIResponse(RoutedCall.principal, node.access.authorizer)
     }
 
     func list(request: Flotilla_V1_AuthListRequest, context: ServerContext) async throws -> Flotilla_V1_AuthListResponse
@@ -80,5 +75,13 @@ struct AuthService<Machine: StateMachine>: Flotilla_V1_Auth.SimpleServiceProtoco
         var response: Flotilla_V1_PushPolicyResponse = Flotilla_V1_PushPolicyResponse()
         response.requiresTls = node.options.requiresTLS
         return response
+    }
+}
+
+extension Flotilla_V1_WhoAmIResponse {
+    init(_ principal: Principal, _ authorizer: Authorizer) throws {
+        self.init()
+        (enabled, user) = (authorizer.policy.isEnabled, principal.description)
+        permissions = Flotilla_V1_Permissions(try authorizer.rights(of: principal).grants)
     }
 }

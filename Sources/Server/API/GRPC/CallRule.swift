@@ -85,6 +85,8 @@ package struct CallRule: Sendable {
         "Hosts/Identify": node,
         "Hosts/Claim": node,
         "Hosts/InspectBackup": node,
+        "Hosts/ReplicaMetrics": node,
+        "Hosts/ReplicaReadiness": node,
 
         "Relay/Deliver": node,
         "Relay/CountSubscribers": node,

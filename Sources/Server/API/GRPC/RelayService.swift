@@ -5,16 +5,16 @@ internal import GRPCCore
 internal import Keyspace
 internal import Wire
 
-/// The Relay service: publications and wake-ups from other group nodes.
+/// The Relay service: publications and wake-ups from group nodes and gateways.
 struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
-    let group: LocalGroup
+    let backend: any RedisBackend
     let broker: PubSubBroker
     let waits: WaitCoordinator?
 
     func deliver(request: Flotilla_V1_DeliverRequest, context: ServerContext) async throws
         -> Flotilla_V1_DeliverResponse
     {
-        guard request.clusterID.array == group.node.clusterID else { throw KvError.anotherCluster }
+        guard request.clusterID.array == backend.clusterID else { throw KvError.anotherCluster }
         var response: Flotilla_V1_DeliverResponse = Flotilla_V1_DeliverResponse()
         for wire in request.messages {
             var receivers: Int = 0
@@ -33,7 +33,7 @@ struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
     func countSubscribers(request: Flotilla_V1_CountSubscribersRequest, context: ServerContext) async throws
         -> Flotilla_V1_CountSubscribersResponse
     {
-        guard request.clusterID.array == group.node.clusterID else { throw KvError.anotherCluster }
+        guard request.clusterID.array == backend.clusterID else { throw KvError.anotherCluster }
         guard let kind = Topic.Kind(rawValue: request.kind) else {
             throw KvError(.invalidArgument, "unknown subscription kind \(request.kind)")
         }

@@ -7,18 +7,21 @@ internal import Logging
 internal import RaftLog
 
 extension StatusService {
+    func pages(memory: MemoryBudget, requeuer: Requeuer? = nil) -> NodeHTTP {
+        NodeHTTP(
+            failure: { node.failure?.description }, readiness: { await node.readinessProblems() },
+            status: { try await status() },
+            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
+            certificates: node.options.tls?.certificates, requeuer: requeuer)
+    }
+
     /// Serves metrics and health on the node's own address, if it was told a port.
     func serveHTTP(
-        connectionsMax: Int, memory: MemoryBudget, requeuer: Requeuer? = nil
+        _ http: NodeHTTP, connectionsMax: Int, memory: MemoryBudget
     ) async throws -> HTTPListener? {
         let options = node.options
         guard let port = options.httpPort else { return nil }
         let endpoint = try options.validated()
-        let http = NodeHTTP(
-            failure: { node.failure?.description }, readiness: { await node.readinessProblems() },
-            status: { try await status() },
-            memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
-            certificates: options.tls?.certificates, requeuer: requeuer)
         let listener = try await HTTPListener(
             Address(host: endpoint.host, port: port), tls: options.tls, connectionsMax: connectionsMax,
             memory: memory.peers

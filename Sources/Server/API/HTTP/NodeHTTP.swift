@@ -12,10 +12,7 @@ package struct NodeHTTP: Sendable {
     let failure: @Sendable () -> String?
     /// Empty if the node is ready.
     let readiness: @Sendable () async -> [String]
-    let status: @Sendable () async throws -> NodeStatus
-    let memory: @Sendable () -> MemoryUsage
-    let certificates: CertificateStore?
-    let requeuer: Requeuer?
+    let metrics: @Sendable () async throws -> String
 
     package init(
         failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
@@ -23,12 +20,22 @@ package struct NodeHTTP: Sendable {
         memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
         certificates: CertificateStore? = nil, requeuer: Requeuer? = nil
     ) {
-        self.failure = failure
-        self.readiness = readiness
-        self.status = status
-        self.memory = memory
-        self.certificates = certificates
-        self.requeuer = requeuer
+        self.init(
+            failure: failure, readiness: readiness,
+            metrics: {
+                var page = MetricsPage.text(try await status(), process: .now, memory: memory())
+                page += MetricsPage.text(LogQueue.standardError)
+                if let certificates { page += MetricsPage.text(certificates.status) }
+                if let requeuer { page += MetricsPage.text(requeuer.counts) }
+                return page
+            })
+    }
+
+    init(
+        failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
+        metrics: @escaping @Sendable () async throws -> String
+    ) {
+        (self.failure, self.readiness, self.metrics) = (failure, readiness, metrics)
     }
 
     /// A path without a permission is not served.
@@ -53,11 +60,7 @@ package struct NodeHTTP: Sendable {
         }
         if question.path == "/metrics" {
             do {
-                var page = MetricsPage.text(try await status(), process: .now, memory: memory())
-                page += MetricsPage.text(LogQueue.standardError)
-                if let certificates { page += MetricsPage.text(certificates.status) }
-                if let requeuer { page += MetricsPage.text(requeuer.counts) }
-                return .text(200, page, type: MetricsText.contentType)
+                return .text(200, try await metrics(), type: MetricsText.contentType)
             } catch { return .text(503, "no status: \(error)\n") }
         }
         let obstacles = await readiness()

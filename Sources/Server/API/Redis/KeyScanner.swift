@@ -28,10 +28,10 @@ struct KeyScanner {
     /// A follower in cluster mode reads its group's keys from the leader.
     func count() async throws -> Int {
         var (scanner, count) = (self, 0)
-        let map = service.isReplica ? service.group.map : nil
+        let map = service.isReplica ? service.backend.map : nil
         if map != nil { scanner.forwards = true }
         let shards =
-            if let map { map.shardIDs.filter { map[$0].gid == service.group.layout.gid } } else { try await shards() }
+            if let map { map.shardIDs.filter { map[$0].gid == service.group?.layout.gid } } else { try await shards() }
         try await scanner.forEachPage(of: shards) { keys in
             count += keys.count
             return true
@@ -72,7 +72,7 @@ struct KeyScanner {
     {
         var (found, bytes): ([RESPValue], Int) = ([], 0)
         var shards = try await shards()
-        if let slot, let count = service.group.map?.shardCount {
+        if let slot, let count = service.backend.map?.shardCount {
             shards = shards.filter { $0 == Slot.shard(ofSlot: slot, shardCount: count) }
         }
         try await forEachPage(of: shards, prefix: pattern?.prefix ?? []) { page in
@@ -121,7 +121,7 @@ struct KeyScanner {
             let map = try await service.shardMap()
             return database.isStandalone ? [Slot.shard(of: database.prefix, shardCount: map.shardCount)] : map.shardIDs
         }
-        let node = service.group.node
+        guard let node = service.group?.node else { return [] }
         let records = try await node.read(isUrgent: false) { try GroupReader(node.layout, in: $0).records() }
         return records.filter { includingFrozen ? $1.state != .gone : $1.state == .serving }.keys.sorted()
     }

@@ -21,7 +21,7 @@ extension RedisConnection: ConnectionDelegate {
         case .complete(let reply, let questions, let messages):
             return later { await handler.complete(reply, questions, messages) }
         case .refuse(let error, let slot):
-            let redirector = Redirector(group: service.group, directory: service.directory, isProxy: service.isProxy)
+            let redirector = Redirector(service: service)
             return redirector.cachedReply(to: error, slot: slot)
                 ?? later { await redirector.reply(to: error, slot: slot) }
         case .kill(let filter):

@@ -71,7 +71,7 @@ final class RedisConnection: ChannelDuplexHandler {
         }
         flow.resume = { self.work(context) }
         (isOpen, gateNumber) = (true, gate.number(of: channel))
-        if service.group.node.options.requiresTLS {
+        if service.backend.options.requiresTLS {
             loginDeadline = loop.assumeIsolated().scheduleTask(in: .seconds(AuthLimits.loginSeconds), requireLogin)
         }
         context.fireChannelActive()
@@ -146,7 +146,7 @@ final class RedisConnection: ChannelDuplexHandler {
     private func receive(_ context: ChannelHandlerContext) {
         guard isOpen else { return flow.drain() }
         guard let reason = scheduler.receive() else { return work(context) }
-        service.group.node.log.warning("closing Redis subscriber \(id) at \(address), because \(reason)")
+        service.backend.log.warning("closing Redis subscriber \(id) at \(address), because \(reason)")
         channel.close(promise: nil)
     }
 

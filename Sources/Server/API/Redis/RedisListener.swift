@@ -46,6 +46,10 @@ final class RedisListener: Sendable {
         for channel in gate.channels { channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
+    func closeConnections() {
+        for channel in gate.channels { channel.close(promise: nil) }
+    }
+
     func stop() {
         runner.cancel()
         gate.close()

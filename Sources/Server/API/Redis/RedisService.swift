@@ -5,11 +5,15 @@ internal import FlotillaRESP
 internal import FlotillaScripting
 internal import Keyspace
 internal import Logging
+internal import RaftHost
+internal import RaftLog
 internal import Synchronization
 
 /// The state that a node's Redis connections share.
 final class RedisService: Sendable {
-    let group: LocalGroup
+    let backend: any RedisBackend
+    /// `nil` on a gateway.
+    let group: LocalGroup?
     let pipeline: RequestPipeline
     let broker: PubSubBroker
     let directory: RedisDirectory
@@ -19,45 +23,59 @@ final class RedisService: Sendable {
     let password: [UInt8]?
     /// Of `password`, on a node with TLS.
     let passwordHash: PasswordHash?
-    /// Commands for other nodes are forwarded instead of redirected.
-    let isProxy: Bool
-    let isStandalone: Bool
     let scripts: ScriptCache = ScriptCache()
     let port: Mutex<Int> = Mutex(0)
     let cursors: Mutex<ScanCursors> = Mutex(ScanCursors(seed: .random(in: .min ... .max)))
     let status: @Sendable () async throws -> NodeStatus
 
+    /// Commands for other nodes are forwarded instead of redirected.
+    var isProxy: Bool { backend.redisRouting != .cluster }
+    var isStandalone: Bool { backend.redisRouting == .standalone }
     /// A node that forwards accepts writes, so its clients must take it for a master.
-    var isReplica: Bool { !isProxy && !group.isLeader }
+    var isReplica: Bool { !isProxy && group?.isLeader == false }
 
     init(
-        _ group: LocalGroup, _ pipeline: RequestPipeline, _ broker: PubSubBroker, memory: MemoryLedger,
+        _ backend: any RedisBackend, _ pipeline: RequestPipeline, _ broker: PubSubBroker, memory: MemoryLedger,
         meters: RedisMeters, status: @escaping @Sendable () async throws -> NodeStatus
     ) {
-        let options = group.node.options
-        (self.group, self.pipeline, self.broker, access) = (group, pipeline, broker, group.node.access)
+        let options = backend.options
+        (self.backend, self.pipeline, self.broker, access) = (backend, pipeline, broker, backend.access)
         (self.memory, self.meters, self.status, password) = (memory, meters, status, options.respPassword)
-        (isStandalone, isProxy) = (options.respStandalone, options.respProxy || options.respStandalone)
+        group = backend as? LocalGroup
         passwordHash = options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
-        directory = RedisDirectory { await group.node.statusCalls.status(of: $0, isBrief: $1) }
+        let calls = group?.node.statusCalls ?? StatusCalls(security: options.outgoing)
+        directory = RedisDirectory { await calls.status(of: $0, isBrief: $1) }
         memory.showsOut { RedisConnection.evict($0, of: meters.clients) }
     }
 
+    /// The number of replicas that have every acknowledged write.
+    var quorum: Int {
+        if let group { return group.node.host?.status.membership.quorum ?? 1 }
+        // The map may list a learner, so an even count rounds down.
+        return backend.map?.groups.values.map { ($0.addresses.count + 1) / 2 }.min() ?? 1
+    }
+
+    /// The process may listen on all of its addresses.
+    var advertisedAddress: Address {
+        let options = backend.options
+        return options.respAdvertised ?? Address(host: Address(options.address)?.host ?? "", port: port.withLock { $0 })
+    }
+
     func listen(on address: Address, connectionsMax: Int) async throws -> RedisListener {
-        let options = group.node.options
+        let options = backend.options
         let listener = try await RedisListener(address, tls: options.tls, connectionsMax: connectionsMax, service: self)
         port.withLock { $0 = listener.endpoint.port }
-        // The node may listen on all of its addresses.
-        let host = Address(options.address)?.host ?? address.host
-        group.node.servesRESP(at: options.respAdvertised ?? Address(host: host, port: listener.endpoint.port))
-        group.node.log.info("serving Redis clients on \(listener.endpoint)")
+        group?.node.servesRESP(at: advertisedAddress)
+        backend.log.info("serving Redis clients on \(listener.endpoint)")
         return listener
     }
 
     /// A node serves keys a moment before it has the map.
     func shardMap() async throws(KvError) -> ShardMap {
-        _ = await group.node.waitForReplica(upTo: .seconds(2)) { _ in group.map != nil }
-        guard let map = group.map, map.shardCount > 0 else {
+        if let refusal = (backend as? GatewayState)?.refusal { throw refusal }
+        let deadline = ContinuousClock.now + .seconds(2)
+        while backend.map == nil, .now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
+        guard let map = backend.map, map.shardCount > 0 else {
             throw KvError(.unavailable, "this node has not received the shard map yet")
         }
         return map

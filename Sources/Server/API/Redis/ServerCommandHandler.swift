@@ -34,7 +34,7 @@ final class ServerCommandHandler: Sendable {
         case .time:
             let now = HostClock.wall()
             return .array([.string("\(now / 1_000)"), .string("\(now % 1_000 * 1_000)")])
-        case .replicas: return .integer((service.group.node.host?.status.membership.quorum ?? 1) - 1)
+        case .replicas: return .integer(service.quorum - 1)
         case .clients(.own): return .lines(service.meters.clients.text(.own, for: client))
         case .slowLog(let question): return service.meters.answer(question)
         case .newSession:
@@ -123,7 +123,7 @@ final class ServerCommandHandler: Sendable {
             let found = try await keys.list(inSlot: slot, limit: limit ?? .max, charge: charge)
             return limit == nil ? .integer(found.count) : .array(found)
         case .flush(let all):
-            guard service.group.node.options.respFlush else {
+            guard service.backend.options.respFlush else {
                 return .error("NOPERM flushing is disabled; start the node with --resp-flush to allow it")
             }
             for database in all && service.isStandalone ? RedisDatabase.standalone : [database] {

@@ -15,14 +15,14 @@ struct ServerInfo {
     private static let countedPagesMax: Int = 10
 
     let service: RedisService
-    private var group: LocalGroup { service.group }
+    private var backend: any RedisBackend { service.backend }
 
     func collect(_ sections: [String], for principal: Principal) async throws -> NodeInfo {
         var info = NodeInfo()
         let now = HostClock.wall()
         info.version = ServerVersion.current
         info.port = service.port.withLock { $0 }
-        info.uptimeSeconds = (now - min(now, group.node.metrics.startedAt)) / 1_000
+        info.uptimeSeconds = (now - min(now, backend.startedAt)) / 1_000
         info.clients = service.meters.clients.count
         info.blockedClients = service.pipeline.waits?.blockedCount ?? 0
         info.memoryBytes = ProcessUsage.now.residentBytes
@@ -42,7 +42,7 @@ struct ServerInfo {
     func replication(listsFollowers: Bool) async -> NodeInfo.Replication {
         var replication = NodeInfo.Replication()
         replication.isReplica = service.isReplica
-        guard let status = group.node.host?.status else { return replication }
+        guard let group = service.group, let status = group.node.host?.status else { return replication }
         (replication.offset, replication.followerCount) = (status.applied, max(0, status.membership.members.count - 1))
         if replication.isReplica {
             replication.leader = await service.directory.find(group.node.leaderAddress)
@@ -71,21 +71,27 @@ struct ServerInfo {
         var map = try await service.shardMap()
         // A redirected client reloads the slots, possibly before the map shows the migration.
         for shard in map.shardIDs {
-            guard let owner = group.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
+            guard let owner = service.group?.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
             if map.groups[owner.gid] != nil { map.shards[shard.index].gid = owner.gid }
         }
-        return await service.directory.picture(of: map, own: group.node.status).answer(to: question)
+        var picture = await service.directory.picture(of: map, own: backend.status)
+        if service.group == nil, case .nodes = question {
+            // Clients require a line for `myself`. A gateway is a master without slots.
+            let own = ClusterPicture.Node(id: picture.ownID, address: service.advertisedAddress, leads: true)
+            picture.groups.append(ClusterPicture.Group(nodes: [own], slots: [], epoch: 0))
+        }
+        return picture.answer(to: question)
     }
 
     private func keyCount() async throws -> UInt64 {
         let own = try await service.status()
-        if service.isProxy, let map = group.map { return try await service.directory.keys(in: map, own: own) }
+        if service.isProxy, let map = backend.map { return try await service.directory.keys(in: map, own: own) }
         return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
     }
 
     /// Large databases are estimated, and an unavailable one counts as empty.
     private func databaseSizes() async -> [UInt64] {
-        guard let map = group.map else { return [] }
+        guard let map = backend.map else { return [] }
         let caller = Caller(.node, origin: .unknown, timeoutNanoseconds: Self.countTimeoutNanoseconds)
         let counts = await RedisDatabase.standalone.concurrentMap {
             (number: $0.number, count: await KeyScanner(service, caller, $0).count(pagesMax: Self.countedPagesMax))

@@ -1,0 +1,57 @@
+import Client
+import FlotillaDashboard
+import FlotillaHost
+import FlotillaPlacement
+import FlotillaServer
+import FlotillaTelemetry
+import Keyspace
+import Logging
+
+/// A managed host's HTTP address: the dashboard, health and metrics.
+struct HostHTTP: Sendable {
+    /// A scrape must succeed during a controller outage.
+    private static let controllerTimeout: Duration = .seconds(1)
+
+    let options: ServeOptions
+    let actions: DashboardActions
+    /// The host's own copy; `nil` until it is in a cluster.
+    let registry: @Sendable () async -> HostRegistry?
+
+    /// Serves until the gateway stops.
+    func serve(on gateway: Gateway, log: Logger) async throws {
+        var dashboard = DashboardOptions(
+            listen: try options.validated(), controllers: [options.address], allowActions: actions.allowActions,
+            hosts: actions.allowHost + [Address(options.address)?.host].compactMap { $0 })
+        (dashboard.tls, dashboard.allowsAnonymous) = (options.tls, !options.requiresTLS || options.allowsAnonymous)
+        dashboard.listHosts = HostsReport.fetch
+        let site = DashboardSite(dashboard, version: ServerVersion.current, log: log)
+        let controller = ControllerClient(
+            endpoints: [options.address], deadline: Self.controllerTimeout, security: options.clientSecurity)
+        try await gateway.serveHTTP(
+            replicas: replicas, clusterMetrics: { await clusterMetrics(controller) }, refuse: DashboardSite.refusal,
+            fallback: site.answer)
+    }
+
+    private func replicas() async -> [String: String] {
+        guard let registry = await registry(), let host = registry.hosts.last(where: { $0.address == options.address })
+        else { return [:] }
+        return registry.replicas(on: host.id).filter(\.state.runs).reduce(into: [:]) { $0[$1.name] = $1.address }
+    }
+
+    private func clusterMetrics(_ controller: ControllerClient) async -> String {
+        guard await registry() != nil else { return "" }
+        var page = MetricsText()
+        guard let overview = try? await controller.hosts()?.overview else { return page.text }
+        for status in [HostOverview.Host.Status.up, .down, .dead, .draining, .drained, .removing] {
+            let count = overview.hosts.count { $0.status == status }
+            page.gauge("flotilla_hosts", "The cluster's hosts by status.", UInt64(count), [("status", status.rawValue)])
+        }
+        let waiting = overview.activities.count(where: \.waiting)
+        page.gauge("flotilla_placement_waiting", "Placement changes that cannot proceed.", UInt64(waiting))
+        page.gauge(
+            "flotilla_placement_running", "Placement changes in progress.", UInt64(overview.activities.count - waiting))
+        page.gauge(
+            "flotilla_placement_paused", "Whether an operator has paused placement.", overview.paused ? 1 : UInt64(0))
+        return page.text
+    }
+}

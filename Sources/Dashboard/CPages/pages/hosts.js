@@ -1,0 +1,80 @@
+// Managed hosts, their replicas, and the progress of placement. It reloads /api/hosts with each update.
+
+import { get } from "./api.js";
+import { attr, el, keyed, show, text } from "./dom.js";
+import { duration, plural } from "./format.js";
+import { Table } from "./table.js";
+
+const statusMarks = { up: "ok-text", down: "error-text", dead: "error-text" };
+
+function column(id, label, value, more = {}) {
+  return { id, label, value, text: (row) => (value(row) === "" ? "–" : value(row) ?? "–"), ...more };
+}
+
+export class Hosts {
+  #sequence = null;
+  #loading = false;
+
+  constructor() {
+    this.error = el("p", { class: "banner warning", hidden: true });
+    this.summary = el("p", { class: "muted", text: "Loading…" });
+    this.activities = el("ul", { class: "remarks" });
+    this.backup = el("p");
+    this.hosts = new Table({ caption: "Hosts", key: (host) => host.id, columns: [
+      column("address", "Address", (host) => host.address, { header: true, title: (host) => `ID ${host.id}` }),
+      column("status", "Status", (host) => host.status, { mark: (host) => statusMarks[host.status] ?? "warning-text" }),
+      column("zone", "Zone", (host) => host.zone),
+      column("replicas", "Replicas", (host) => host.replicas.length, { numeric: true }),
+      column("leaders", "Leaders", (host) => host.replicas.filter((replica) => replica.leader).length, { numeric: true }),
+      column("redis", "Redis", (host) => host.redisAddress, { wideOnly: true }),
+      column("http", "HTTP", (host) => host.httpAddress, { wideOnly: true }),
+    ] });
+    this.replicas = new Table({ caption: "Replicas", key: (row) => `${row.groupId} ${row.id}`, sort: "group", columns: [
+      column("group", "Group", (row) => row.groupId, { header: true, text: (row) => row.groupId || "controller" }),
+      column("host", "Host", (row) => row.host),
+      column("address", "Address", (row) => row.address, { wideOnly: true }),
+      column("state", "State", (row) => (row.leader ? `${row.state}, leader` : row.state)),
+      column("engine", "Engine", (row) => row.engine),
+      column("problem", "Problem", (row) => row.problem, { mark: (row) => (row.problem ? "error-text" : null) }),
+    ] });
+    this.details = el("div", { hidden: true }, this.hosts.element, el("h3", { text: "Placement" }), this.activities,
+      el("h3", { text: "Backups" }), this.backup, el("h3", { text: "Replicas" }), this.replicas.element);
+    this.element = el("div", {}, el("h2", { text: "Hosts" }), this.error, this.summary, this.details);
+  }
+
+  async update({ status }) {
+    if (this.#loading || this.#sequence === status.sequence) return;
+    this.#loading = true;
+    this.#sequence = status.sequence;
+    try {
+      this.#draw(await get("/api/hosts"));
+      show(this.error, false);
+    } catch (error) {
+      text(this.error, `The hosts could not be updated: ${error.message}`);
+      show(this.error, true);
+    } finally {
+      this.#loading = false;
+    }
+  }
+
+  #draw({ managed, overview, backup }) {
+    show(this.details, managed);
+    if (!managed) return text(this.summary, "This cluster has no managed hosts. Topology shows its nodes.");
+    const { hosts, activities, settings, paused } = overview;
+    text(this.summary, `${plural(hosts.length, "host")}, ${plural(settings.replicas, "replica")} per group. `
+      + `A host that is down is replaced after ${duration(settings.replaceAfterSeconds * 1000)}.`
+      + (paused ? " Placement is paused." : ""));
+    this.hosts.update(hosts);
+    this.replicas.update(hosts.flatMap((host) => host.replicas.map((replica) => ({ ...replica, host: host.address }))));
+    const lines = activities.map((each) => [`${each.subject}${each.waiting ? " (waiting)" : ""}: ${each.text}`, each.waiting]);
+    if (lines.length === 0) lines.push(["No change is in progress.", false]);
+    keyed(this.activities, [...lines.entries()], ([index]) => index, () => el("li"), (node, [, [line, waiting]]) => {
+      text(node, line);
+      attr(node, "class", waiting ? "warning-text" : null);
+    });
+    text(this.backup, backup ? backup.problem ?? backup.summary : "No backups are scheduled.");
+    attr(this.backup, "class", backup?.problem ? "error-text" : null);
+  }
+
+  close() {}
+}

@@ -1,0 +1,119 @@
+internal import Client
+internal import Engines
+internal import FlotillaAdmission
+internal import FlotillaHTTPService
+internal import FlotillaPipeline
+package import GRPCCore
+package import Keyspace
+package import Logging
+internal import Synchronization
+
+/// A managed host's stable gRPC and Redis addresses. It has no replica, and forwards or redirects every request.
+package final class Gateway: Sendable {
+    package struct Cluster: Sendable, Equatable {
+        /// Empty until the controller has chosen it.
+        let id: [UInt8]
+        let controllers: [String]
+        let gateways: [String]
+        /// The addresses of this host's replicas that are members of their groups.
+        let localReplicas: [String]
+        let redisRouting: RedisRouting
+
+        package init(
+            id: [UInt8], controllers: [String], gateways: [String], localReplicas: [String], respProxy: Bool,
+            respStandalone: Bool
+        ) {
+            (self.id, self.controllers, self.gateways, self.localReplicas) = (id, controllers, gateways, localReplicas)
+            redisRouting = RedisRouting(isProxy: respProxy, isStandalone: respStandalone)
+        }
+    }
+
+    let state: GatewayState
+    let pipeline: RequestPipeline
+    let memory: MemoryBudget
+    let descriptors: DescriptorBudget
+    let meters: RedisMeters = RedisMeters()
+    let replicas: ReplicaCalls
+    let http: Mutex<HTTPListener?> = Mutex(nil)
+    private let locator: ControllerLocator
+    private let maps: MapFollower
+    private let broker: PubSubBroker
+    private let listener: GRPCListener
+    private let redis: RedisListener?
+    private let background: Mutex<Task<Void, Never>?> = Mutex(nil)
+
+    /// - Parameter options: those of a controller whose only member has the host's advertised address.
+    package init(_ options: ServeOptions, services: [any RegistrableRPCService], log: Logger) async throws {
+        let endpoint = try options.validated()
+        descriptors = DescriptorBudget(limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: 0)
+        memory = options.memoryBudget
+        let (state, replicas) = (GatewayState(options, log: log), ReplicaCalls(security: options.outgoing))
+        (self.state, self.replicas) = (state, replicas)
+        // The forwarder finds the controller through this gateway's redirects.
+        let host = NodeHost(options, access: state.access, log: log) { state.clusterID }
+        pipeline = RequestPipeline(
+            host, group: nil, gateway: state, routes: state.routes, forwardsByDefault: true, work: state.work)
+        (locator, broker) = (ControllerLocator(state), PubSubBroker(state))
+        maps = MapFollower(state: state, locator: locator, pipeline: pipeline, forwarder: host.forwarder)
+        listener = try await GRPCListener(
+            endpoint, tls: options.tls, access: state.access,
+            services: [
+                KvService(handler: pipeline), GatewayService(state: state, locator: locator),
+                RelayService(backend: state, broker: broker, waits: pipeline.waits),
+            ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
+            isReady: { await state.readinessProblems(replicas).isEmpty })
+        guard let port = options.respPort else {
+            redis = nil
+            return
+        }
+        let service = RedisService(state, pipeline, broker, memory: memory.clients, meters: meters) { state.status }
+        do {
+            redis = try await service.listen(
+                on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
+        } catch {
+            await listener.stop()
+            throw error
+        }
+    }
+
+    /// Call it once the host is in a cluster, and after every change.
+    package func follow(_ cluster: Cluster) {
+        background.withLock { background in
+            let losesTrust = state.cluster == nil && state.options.tls != nil
+            let changesRouting = state.redisRouting != cluster.redisRouting
+            if losesTrust { state.access.requireConfirmation() }
+            state.cluster = cluster
+            // A connection keeps the mode and the subscriptions that it had before.
+            if losesTrust || changesRouting { redis?.closeConnections() }
+            guard background == nil, !cluster.id.isEmpty, !state.work.isStopping else { return }
+            maps.loadStoredMap()
+            background = Task { await run() }
+        }
+    }
+
+    /// The error that sends a caller to the controller's leader, or says why there is none.
+    package func redirect() async -> KvError { await locator.redirect() }
+
+    /// Finishes the requests in flight. Call it before the host's replicas stop.
+    package func stop() async {
+        let http = http.withLock { $0 }
+        var shutdown = Shutdown(state.work, hasRedisPeers: redis != nil && state.cluster?.gateways.count ?? 0 > 1)
+        await shutdown.perform(listener, http, redis, log: state.log)
+        background.withLock { $0 }?.cancel()
+        http?.stop()
+        redis?.stop()
+        maps.forwarder.close()
+        await listener.sendGoAway()
+    }
+
+    private func run() async {
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await self.maps.run() }
+            tasks.addTask { await PolicyFollower(self.state, self.locator).run() }
+            while (try? await Task.sleep(for: .seconds(1))) != nil {
+                broker.tick()
+                state.waitLinks.keepOnly(state.mappedNodes.union(pipeline.tick()))
+            }
+        }
+    }
+}

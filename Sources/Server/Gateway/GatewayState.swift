@@ -1,0 +1,102 @@
+internal import Client
+internal import FlotillaAuth
+internal import FlotillaHashing
+internal import FlotillaPipeline
+internal import FlotillaRESP
+internal import FlotillaTLS
+internal import Keyspace
+internal import Logging
+internal import RaftHost
+internal import Synchronization
+
+/// A gateway's view of its cluster.
+final class GatewayState: GatewayPeer, RedisBackend {
+    private final class Shared: Sendable {
+        let cluster: Mutex<Gateway.Cluster?> = Mutex(nil)
+        var id: [UInt8] { cluster.withLock { $0?.id ?? [] } }
+    }
+
+    /// A host reserves these ports above its own for its replicas.
+    private static let replicaPortOffsets: ClosedRange<Int> = 1...100
+
+    let options: ServeOptions
+    let log: Logger
+    let access: AccessControl
+    let waitLinks: RelayLinks
+    let routes: ShardRoutes = ShardRoutes()
+    let work: OpenWork = OpenWork()
+    let startedAt: UInt64 = HostClock.wall()
+    let version: Mutex<ClusterVersion> = Mutex(ClusterFeature.managedHosts.version)
+    private let shared: Shared = Shared()
+    private let scriptThread: ScriptThread = ScriptThread()
+
+    init(_ options: ServeOptions, log: Logger) {
+        (self.options, self.log) = (options, log)
+        // Without a cluster there are no users, and an administrator must be able to initialize one.
+        access = AccessControl(options, AuthPolicy(), isConfirmed: true, log: log)
+        waitLinks = RelayLinks(from: options.address, security: options.outgoing) { [shared] in shared.id }
+    }
+
+    var cluster: Gateway.Cluster? {
+        get { shared.cluster.withLock { $0 } }
+        set { shared.cluster.withLock { $0 = newValue } }
+    }
+
+    var address: String { options.address }
+    var clusterID: [UInt8] { shared.id }
+    var map: ShardMap? { routes.map }
+    var knownVersion: ClusterVersion { version.withLock { $0 } }
+    var redisRouting: RedisRouting { shared.cluster.withLock { $0?.redisRouting ?? .standalone } }
+
+    var refusal: KvError? {
+        guard shared.cluster.withLock({ $0 == nil }) else { return nil }
+        return KvError(.unavailable, "the host at \(address) is not initialized; run `flotilla init`, or check --join")
+    }
+
+    var status: NodeStatus {
+        // Redis Cluster clients need a different, stable ID for each gateway.
+        let id = Hashing.sha256(Array(address.utf8)).prefix(4).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        var status = NodeStatus(
+            gid: .controller, id: id, address: address, role: .unknown, term: 0, commitIndex: 0, lastApplied: 0,
+            firstIndex: 0, lastIndex: 0, leaderID: nil)
+        (status.version, status.clusterID, status.startedAt) = (ServerVersion.current, clusterID, startedAt)
+        status.engine = NodeStatus.gatewayEngine
+        status.obstacle = refusal.map { NodeStatus.Obstacle(.unknown, $0.message) }
+        return status
+    }
+
+    /// Managed replicas serve Redis clients only in cluster mode. Other nodes may always do so.
+    var relayPeers: Set<String> {
+        let gateways = cluster?.gateways ?? []
+        if redisRouting == .cluster { return mappedNodes.union(gateways) }
+        let hosts = Dictionary(grouping: gateways.compactMap { Address($0) }) { $0.host }
+        return mappedNodes.filter { node in
+            guard let node = Address(node), let candidates = hosts[node.host] else { return true }
+            return !candidates.contains { Self.replicaPortOffsets.contains(node.port - $0.port) }
+        }.union(gateways)
+    }
+
+    func leaseGrantors(among peers: Set<String>) -> Set<String> { peers.subtracting(cluster?.gateways ?? []) }
+    func send(_ message: WaitMessage, to node: String) { waitLinks.send([.blocking(message)], to: node) }
+
+    /// A gateway only compiles scripts, which takes one lane.
+    func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
+        scriptThread.run(body)
+    }
+
+    /// Why the gateway itself cannot serve keys.
+    private var servingProblem: String? {
+        if work.isStopping { return "the host is stopping" }
+        if let refusal { return refusal.message }
+        guard access.authorizer.isConfirmed else { return Authorizer.unconfirmed.message }
+        guard let map else { return "the host has not received the shard map yet" }
+        return map.shards.contains { $0.gid == .none } ? "some shards have no group yet" : nil
+    }
+
+    func readinessProblems(_ replicas: ReplicaCalls) async -> [String] {
+        if let servingProblem { return [servingProblem] }
+        return await (cluster?.localReplicas ?? []).concurrentMap { address in
+            await replicas.readinessProblems(of: address).map { "replica \(address): \($0)" }
+        }.joined().sorted()
+    }
+}
