@@ -1,1 +1,157 @@
+import FlotillaPlacement
+import Keyspace
 import Testing
+
+@Suite struct PlannerTests {
+    @Test func newHostsGetTheirShare() {
+        var cluster = ModelCluster(hosts: 3)
+        #expect(cluster.map.groups.count == 1)
+        for count in 4...7 {
+            cluster.add()
+            cluster.run(60)
+            #expect(cluster.map.groups.count == count && cluster.activities.isEmpty)
+            #expect(cluster.registry.hosts.allSatisfy { cluster.load($0.id) == 3 })
+        }
+    }
+
+    @Test func deadHostIsReplacedOnlyAfterTheWholeDelay() {
+        var cluster = ModelCluster(hosts: 4)
+        let before = cluster.registry
+        for _ in 0..<2 {
+            cluster.down = []
+            cluster.run(1)
+            cluster.down = ["h1"]
+            cluster.run(99)
+        }
+        cluster.planner = ReplicaPlanner(now: cluster.now)
+        cluster.run(99)
+        #expect(cluster.registry == before && cluster.waits.contains("replaced in 2 s"))
+        cluster.run(40)
+        #expect(cluster.registry.replicas(on: "h1").allSatisfy { $0.state == .retired })
+        #expect(cluster.members.values.allSatisfy { $0.count == 3 })
+    }
+
+    @Test func hostThatItsLeadersReachIsNotDead() {
+        var cluster = ModelCluster(hosts: 4)
+        let before = cluster.registry
+        cluster.hidden = ["h1"]
+        cluster.run(300)
+        #expect(cluster.registry == before)
+    }
+
+    @Test func groupDoesNotShrinkWithoutASpareHost() throws {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.down = ["h2"]
+        try cluster.registry.apply(.remove(host: "h2"))
+        cluster.run(300)
+        #expect(cluster.members.values.allSatisfy { $0.count == 3 } && cluster.waits.contains("add a host"))
+        cluster.add()
+        cluster.full = ["h3"]
+        cluster.run(20)
+        #expect(cluster.load("h3") == 0 && cluster.waits.contains("free disk space"))
+        cluster.full = []
+        cluster.run(20)
+        #expect(cluster.load("h3") == 1 && cluster.registry.replicas(on: "h2").isEmpty)
+    }
+
+    @Test func lostZonePausesHealingUntilItsHostsAreRemoved() throws {
+        var cluster = ModelCluster(zones: ["a", "b", "c", "a", "b", "c"])
+        let before = cluster.registry
+        cluster.down = ["h0", "h3"]
+        cluster.run(300)
+        #expect(cluster.registry == before && cluster.waits.contains("2 of 6 hosts are down"))
+        for host in cluster.down { try cluster.registry.apply(.remove(host: host)) }
+        cluster.run(90)
+        #expect(cluster.load("h0") + cluster.load("h3") == 0 && cluster.activities.isEmpty)
+    }
+
+    @Test func drainKeepsZoneTolerance() throws {
+        var cluster = ModelCluster(zones: ["a", "b", "c", "a"])
+        try cluster.registry.apply(.drain(host: "h2"))
+        cluster.run(60)
+        #expect(cluster.load("h2") == 4 && cluster.waits.contains("zone"))
+        cluster.add(zone: "c")
+        cluster.run(60)
+        #expect(cluster.registry.replicas(on: "h2").isEmpty)
+    }
+
+    @Test func rebuildsAreLimitedAndRemoveNothingEarly() throws {
+        var cluster = ModelCluster(hosts: 6)
+        cluster.catchesUp = false
+        for host in ["h3", "h4"] { try cluster.registry.apply(.drain(host: host)) }
+        cluster.run(200)
+        #expect(cluster.replicas.filter { $0.state != .member }.map(\.state) == [.joining, .joining])
+    }
+
+    @Test(arguments: [true, false]) func pauseAndAlarmStopHealing(byOperator: Bool) {
+        var cluster = ModelCluster(hosts: 4)
+        (cluster.registry.isPaused, cluster.alarms) = (byOperator, byOperator ? [] : [.init(.shardMismatch, "")])
+        let before = cluster.registry
+        cluster.down = ["h1"]
+        cluster.run(200)
+        #expect(cluster.registry == before && cluster.waits.contains("paused"))
+    }
+
+    @Test func damagedDirectoryIsKeptUntilItsReplacementHasCaughtUp() {
+        var cluster = ModelCluster(hosts: 3)
+        (cluster.failed, cluster.catchesUp) = (["controller-1"], false)
+        cluster.run(20)
+        #expect(cluster.registry[group: .controller]?.replicas.map(\.state) == [.member, .member, .member, .joining])
+        cluster.catchesUp = true
+        cluster.run(20)
+        #expect(cluster.registry[group: .controller]?.replicas.map(\.id) == [0, 2, 3])
+    }
+
+    @Test func groupWithoutAQuorumIsLeftAlone() {
+        var cluster = ModelCluster(hosts: 5)
+        let before = cluster.registry
+        cluster.failed = Set(cluster.replicas.filter { $0.gid == 100 }.prefix(2).map(\.name))
+        cluster.run(300)
+        #expect(cluster.registry == before && cluster.waits.contains("no leader"))
+    }
+
+    @Test func groupThatWasGivenUpIsReplaced() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.failed = Set(cluster.replicas.filter { $0.gid == 100 }.map(\.name))
+        cluster.map.groups[100]?.hasReported = false
+        cluster.run(120)
+        #expect(Array(cluster.map.groups.keys) == [101] && cluster.activities.isEmpty)
+    }
+
+    @Test func wipedHostIsRebuiltWithoutDelay() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.down = ["h0"]
+        cluster.add(address: "h0:5000")
+        cluster.run(20)
+        #expect(cluster.registry.hosts.map(\.id) == ["h1", "h2", "h3"] && cluster.replicas.count == 6)
+    }
+
+    @Test func oneReplicaOfAGroupAndOfAHostConvertsAtATime() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.converting = Set(cluster.replicas.map(\.name))
+        for _ in 0..<6 {
+            cluster.run(3)
+            let stopped = cluster.registry.groups.compactMap { $0[replica: $0.restarting] }
+            #expect(Set(stopped.map(\.host)).count == stopped.count)
+            cluster.converting.subtract(stopped.map(\.name))
+        }
+        #expect(cluster.converting.isEmpty)
+    }
+
+    @Test func handRunGroupsAndMembersAreLeftAlone() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.map.groups[101] = .init(addresses: ["old:1"])
+        cluster.members[100]?.append(.init(id: 3, address: "old:2", isVoter: true))
+        cluster.add()
+        cluster.run(200)
+        #expect(cluster.map.groups.count == 5 && cluster.registry[group: 101] == nil)
+        #expect(cluster.members[100]?.contains { $0.address == "old:2" } == true)
+    }
+
+    @Test func shrinkingClusterDropsGroups() throws {
+        var cluster = ModelCluster(hosts: 9)
+        for number in 3..<9 { try cluster.registry.apply(.drain(host: "h\(number)")) }
+        cluster.run(150)
+        #expect(cluster.map.groups.count == 6 && cluster.replicas.count == 21 && cluster.activities.isEmpty)
+    }
+}

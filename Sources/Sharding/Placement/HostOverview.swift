@@ -32,6 +32,10 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package let subject: String
         package let text: String
         package let waiting: Bool
+
+        package init(subject: String, text: String, waiting: Bool) {
+            (self.subject, self.text, self.waiting) = (subject, text, waiting)
+        }
     }
 
     package let hosts: [Host]

@@ -27,6 +27,8 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var address: String
     package var zone: String
     package var starts: UInt64 = 0
+    /// The host has not counted this start yet, and runs no replica.
+    package var isStarting: Bool = false
     /// The `HostRegistry.id` and the revision that the host follows.
     package var registryID: String = ""
     package var revision: UInt64 = 0

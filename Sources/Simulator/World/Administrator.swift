@@ -112,6 +112,7 @@ extension World {
                 let gid = known.filter({ $0 != map.destination(shard) }).randomElement(using: &random)
             else { return nil }
             return place(shard, at: gid, in: map)
+        case 47..<84 where isManaged: return nil
         case 46..<58: return open.count > 1 ? open.randomElement(using: &random).map { .leave([$0]) } : nil
         case 58..<84: return away.randomElement(using: &random).map { join([$0]) }
         default: return nextHold()

@@ -76,7 +76,7 @@ struct Knobs {
         completionDelayMax = pick([0, 0, 2, 20])
         controllers = pick([1, 1, 2, 3, 3, 4, 5])
         groups = isHot ? 2 : min(pick([1, 2, 2, 3, 3, 4]), max(1, options.groupsMax))
-        shardCount = isHot ? 1 : pick([1, 2, 5])
+        shardCount = isHot ? 1 : options.hosts > 10 ? options.hosts : pick([1, 2, 5])
         clients = min(isHot ? 8 : pick([1, 2, 3, 4]), max(1, options.clientsMax))
         keys = isLong ? pick([10, 100, 1_000]) : isHot ? 40 : pick([1, 2, 4, 6])
         sessionLifetime = pick([1_200, 3_000, 20_000])
@@ -84,7 +84,7 @@ struct Knobs {
         clientPace = isHot ? 1 : pick([30, 80, 250])
         // Of callers there are 64, or 1,024.
         operationsMax = isLong ? 1 : isHot ? pick([8, 128]) : pick([1, 3, 8])
-        changesMembers = !isHot && Bool.random(using: &random)
+        changesMembers = !isHot && options.hosts == 0 && Bool.random(using: &random)
         // Collections make a shard about ten times as long.
         rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50]) * (options.usesRedis ? 10 : 1)
         changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [1, 200, 1 << 20])
@@ -95,7 +95,7 @@ struct Knobs {
         streamQueueMax = pick([2, 1_000])
         administratorPace = isHot ? 100 : pick([250, 600, 1_500])
         movePatience = pick([2_000, 20_000, 600_000])
-        losesData = !isHot && ahead.next() % 4 == 0 && !options.usesRedis
+        losesData = !isHot && ahead.next() % 4 == 0 && !options.usesRedis && options.hosts == 0
         copying.movesAtOnce = [1, 2, 4][Int(ahead.next() % 3)]
         hasLaggards = !isHot && ahead.next() % 3 == 0
     }

@@ -316,7 +316,7 @@ extension World {
     // MARK: - The end
 
     mutating func checkLeaders() throws {
-        for group in groups.map(\.gid) where leader(of: group) == nil && group != absentTarget {
+        for group in expectedGroups where leader(of: group) == nil && group != absentTarget {
             let due = wakesAt + options.healingTime / 2
             guard now >= due else { return queue.schedule(.leadersAreDue, at: due) }
             try violate(
@@ -325,7 +325,7 @@ extension World {
     }
 
     var isAnybodyBehind: Bool {
-        groups.map(\.gid).contains { gid in
+        expectedGroups.contains { gid in
             guard let reference = leader(of: gid).flatMap({ nodes[$0].shell }) else { return false }
             return groups[gid].nodes.contains { node in
                 reference.driver.core.membership[nodes[node].id]?.incarnation == nodes[node].incarnation
@@ -340,7 +340,7 @@ extension World {
             try violate("there is no map \(options.healingTime) ms after everything healed")
         }
         try checkSettled(map)
-        for group in groups.map(\.gid) {
+        for group in expectedGroups {
             let gid = group
             guard let leader = leader(of: group), let reference = nodes[leader].shell else {
                 try violate("group \(gid) has no leader at the end")

@@ -26,7 +26,8 @@ extension World {
             && membership.voters.count == membership.members.count
             && membership[nodes[node].id]?.incarnation == nodes[node].incarnation
             && !group.nodes.contains {
-                nodes[$0].life > 0 && nodes[$0].shell?.driver.core.unappliedMemberships.isEmpty != true
+                nodes[$0].life > 0 && !isRetired($0)
+                    && nodes[$0].shell?.driver.core.unappliedMemberships.isEmpty != true
             }
     }
 
@@ -97,6 +98,7 @@ extension World {
     mutating func replaceDisk(of group: GroupID) throws {
         guard let ailing = groups[group].ailing else { return }
         let node = ailing.node
+        if isRetired(node), !nodes[node].isUp { return groups[group].ailing = nil }
         if ailing.repairsItself {
             guard nodes[node].isUp, !nodes[node].disk.isDamaged, try marks(node).quarantined.isEmpty else { return }
             // A power failure would bring overwritten rows back.
@@ -119,6 +121,7 @@ extension World {
             if member.standing == .voter { groups[group].ailing = nil }
             return
         }
+        guard !isManaged else { return }
         note(leader, "replace \(nodes[node].name)")
         post(
             .change(.replace(id, address: nodes[node].address, incarnation: nodes[node].incarnation)), to: leader)

@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaClientCore
+internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -12,7 +13,8 @@ extension World {
     /// The nodes have empty directories, and are started one after another; spare ones later. No group is known to the
     /// controller yet.
     mutating func found() throws {
-        for number in 0...knobs.groups {
+        if isManaged { try startHosts() }
+        for number in 0...knobs.groups where !isManaged {
             let gid = GroupID(UInt64(number))
             let founders = number == 0 ? knobs.controllers : Knobs.replicas(&random)
             try found(gid, founders: founders, spares: knobs.changesMembers ? 1 : 0)
@@ -31,20 +33,23 @@ extension World {
 
     private mutating func found(_ gid: GroupID, founders: Int, spares: Int) throws {
         var group = WorldGroup(gid: gid, founders: founders)
-        for replica in 0..<founders + spares {
-            let name = gid == .controller ? "c\(replica)" : "g\(gid)n\(replica)"
-            group.nodes.append(nodes.count)
-            nodesByAddress["\(name):1"] = nodes.count
-            let disk =
-                try options.disks.map { try SimulatedDisk($0.engine, at: "\($0.path)/\(options.seed)-\(name)") }
-                ?? SimulatedDisk()
-            nodes.append(
-                WorldNode(
-                    group: gid, id: ReplicaID(UInt64(replica)), address: "\(name):1",
-                    incarnation: Incarnation(high: random.next(), low: random.next()), name: name, disk: disk))
-        }
+        for replica in 0..<founders + spares { group.nodes.append(try addNode(replica, of: gid)) }
         groups.append(group)
         foundAnew(gid)
+    }
+
+    mutating func addNode(_ replica: Int, of gid: GroupID, at address: String? = nil) throws -> Int {
+        let name = gid == .controller ? "c\(replica)" : "g\(gid)n\(replica)"
+        let address = address ?? "\(name):1"
+        nodesByAddress[address] = nodes.count
+        let disk =
+            try options.disks.map { try SimulatedDisk($0.engine, at: "\($0.path)/\(options.seed)-\(name)") }
+            ?? SimulatedDisk()
+        nodes.append(
+            WorldNode(
+                group: gid, id: ReplicaID(UInt64(replica)), address: address,
+                incarnation: Incarnation(high: random.next(), low: random.next()), name: name, disk: disk))
+        return nodes.count - 1
     }
 
     /// Its founders have empty directories, and are started.
@@ -64,7 +69,9 @@ extension World {
     /// What a node's clock shows.
     func wall(_ node: Int) -> UInt64 { UInt64(Self.epoch + Int64(now) + nodes[node].clockOffset) }
 
-    var controllerAddresses: [String] { groups[.controller].nodes.map { nodes[$0].address } }
+    var controllerAddresses: [String] {
+        isManaged ? managed.registry.controllers : groups[.controller].nodes.map { nodes[$0].address }
+    }
 
     /// A node's state, for the end of a trace.
     func summary(_ node: Int) -> String {

@@ -8,17 +8,20 @@ extension World {
     private static let identifyPatience: UInt64 = 1_000
 
     /// A process starts on what the node's disk holds.
-    mutating func start(_ node: Int) throws {
+    ///
+    /// - Parameter peers: the nodes of its group, for a managed replica that must not bootstrap.
+    mutating func start(_ node: Int, joining peers: [String]? = nil) throws {
         let group = groups[nodes[node].group]
         chooseBuild(node)
         nodes[node].life += 1
         nodes[node].hasStranger = false
         nodes[node].pausedUntil = 0
-        nodes[node].core = NodeCore(
-            NodeCore.Configuration(
-                id: nodes[node].id, incarnation: nodes[node].incarnation, gid: group.gid, address: nodes[node].address,
-                founders: group.nodes.prefix(group.founders).map { nodes[$0].address },
-                controllers: group.isController ? [] : controllerAddresses, directory: nodes[node].name))
+        var configuration = NodeCore.Configuration(
+            id: nodes[node].id, incarnation: nodes[node].incarnation, gid: group.gid, address: nodes[node].address,
+            founders: peers ?? group.nodes.prefix(group.founders).map { nodes[$0].address },
+            controllers: group.isController ? [] : controllerAddresses, directory: nodes[node].name)
+        configuration.joinsOnly = peers != nil
+        nodes[node].core = NodeCore(configuration)
         try nodes[node].disk.open()
         let engine = nodes[node].engine
         let layout = try FamilyTable(engine: engine).layout(of: group.gid)

@@ -54,6 +54,11 @@ extension World.Options: RunOptions {
             healingTime = 12_000
             return true
         }
+        if scenario == "hosts" || scenario == "many-hosts" {
+            hosts = scenario == "hosts" ? 3 + Int(seed % 4) : 100
+            (faultyTime, healingTime) = (40_000, 30_000)
+            return true
+        }
         guard let known = World.Scenario(rawValue: scenario) else { return false }
         use(known)
         return true

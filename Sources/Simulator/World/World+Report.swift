@@ -62,6 +62,9 @@ extension World {
         /// Restarts with the old build after the new one, and runs that finalized before the faults ended.
         public var rollbacks: Int = 0
         public var finalizedUnderFaults: Int = 0
+        public var hostsLost: Int = 0
+        public var zonesLost: Int = 0
+        public var replicasDeleted: Int = 0
 
         /// Counts another run in.
         public mutating func add(_ other: Report) {
@@ -105,6 +108,9 @@ extension World {
             clientCrashes += other.clientCrashes
             rollbacks += other.rollbacks
             finalizedUnderFaults += other.finalizedUnderFaults
+            hostsLost += other.hostsLost
+            zonesLost += other.zonesLost
+            replicasDeleted += other.replicasDeleted
         }
 
         public var summary: String {
@@ -121,8 +127,10 @@ extension World {
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
+            let hosts = ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
+                + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")
         }
     }
 }

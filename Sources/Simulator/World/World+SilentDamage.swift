@@ -25,7 +25,8 @@ struct SilentDamage {
 extension World {
     /// Once in a run, in a group that keeps its other disks. Leaders and migrating shards are hit more often.
     mutating func injectSilentDamage(on node: Int) throws {
-        guard silentDamage.victim == nil, !isCalm, !knobs.changesMembers, !knobs.losesData, faults < options.faultsMax,
+        guard silentDamage.victim == nil, !isCalm, !knobs.changesMembers, !isManaged, !knobs.losesData,
+            faults < options.faultsMax,
             let shell = nodes[node].shell, chance(shell.driver.core.isLeader ? 10 : 2), canLoseDisk(node)
         else { return }
         let view: any ReadSnapshot = try nodes[node].disk.observed()

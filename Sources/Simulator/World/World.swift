@@ -27,6 +27,8 @@ public struct World {
         public var upgrades: Bool = false
         /// Adds Redis clients, and runs the server's request pipeline. No fault or operator discards data.
         public var usesRedis: Bool = false
+        /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.
+        public var hosts: Int = 0
         /// Virtual milliseconds with faults.
         public var faultyTime: UInt64 = 12_000
         /// Virtual milliseconds in which everything must have converged afterwards.
@@ -83,6 +85,7 @@ public struct World {
         case `operator`
         case upgrade
         case redis((inout World) throws -> Void)
+        case hosts((inout World) throws -> Void)
         case heal
         case leadersAreDue
         case end
@@ -109,6 +112,7 @@ public struct World {
     var surveys: [UInt64: Int] = [:]
     var history = ClusterHistory()
     var redis: RedisClients = RedisClients()
+    let managed: ManagedHosts = ManagedHosts()
     let outbox: Outbox = Outbox()
     /// Writes that clients have been told of, and no replica has written yet.
     var promised: [Int: ObservedOperation.Outcome] = [:]
@@ -249,6 +253,7 @@ public struct World {
             try performEffects()
         }
         try checkRequestsEnded()
+        try checkPlacement()
         try checkConvergence()
         try checkScenario()
         try checkFinalized()
@@ -287,7 +292,7 @@ public struct World {
             try snapshotArrives(parcel)
         case .restart(let node):
             if absentTarget == nodes[node].group { return queue.schedule(event, at: now + 100) }
-            if !nodes[node].isUp {
+            if !nodes[node].isUp, !isManaged {
                 note(node, nodes[node].life == 0 ? "start" : "restart")
                 try start(node)
             }
@@ -333,7 +338,7 @@ public struct World {
         case .targetIsLost(let shard): try loseTarget(of: shard)
         case .groupIsLost(let gid): try loseGroup(gid)
         case .operator: try operate()
-        case .redis(let step): try step(&self)
+        case .redis(let step), .hosts(let step): try step(&self)
         case .upgrade: try advanceUpgrade()
         case .heal:
             try countEarlyFinalization()
@@ -355,7 +360,8 @@ public struct World {
         case .request(let request): request.to
         case .peerAnswer(let call, _), .liveness(let call): peerCalls[call]?.from
         case .streamSends, .streamAlarm, .streamBreaks, .answer, .attemptEnds, .callEnds, .client, .administrator,
-            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .upgrade, .redis, .heal, .leadersAreDue, .end:
+            .starve, .fault, .targetIsLost, .groupIsLost, .operator, .upgrade, .redis, .hosts, .heal, .leadersAreDue,
+            .end:
             nil
         }
     }

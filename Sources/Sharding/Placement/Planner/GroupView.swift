@@ -1,0 +1,42 @@
+internal import Keyspace
+
+/// A group's membership according to a leader whose term a quorum has just confirmed.
+struct GroupView: Sendable {
+    struct Member: Sendable {
+        let id: UInt64
+        let address: String
+        let isVoter: Bool
+        /// It responds to the leader.
+        let isActive: Bool
+        /// An active voter that has caught up and has no alarm.
+        let isHealthy: Bool
+    }
+
+    let leader: NodeStatus
+    let members: [Member]
+
+    /// - Parameter requiredIndex: the commit index of the previous survey. Under load, no follower has the current one.
+    init?(_ statuses: [NodeStatus], requiredIndex: UInt64?) {
+        guard let leader = statuses.filter({ $0.role == .leader }).max(by: { $0.term < $1.term }) else { return nil }
+        func status(of member: NodeStatus.Member) -> NodeStatus? {
+            statuses.first { $0.id == member.id && $0.term == leader.term }
+        }
+        let voters = leader.members.filter(\.isVoter)
+        guard 2 * voters.count(where: { status(of: $0) != nil }) > voters.count else { return nil }
+        self.leader = leader
+        members = leader.members.map { member in
+            let isReady = status(of: member).map {
+                $0.takesPart && $0.alarms.isEmpty && $0.lastApplied >= requiredIndex ?? leader.commitIndex
+            }
+            return Member(
+                id: member.id, address: member.address, isVoter: member.isVoter, isActive: !member.isInactive,
+                isHealthy: member.isVoter && !member.isInactive && isReady == true)
+        }
+    }
+
+    subscript(id: UInt64) -> Member? { members.first { $0.id == id } }
+
+    func healthy(_ replicas: [ManagedReplica]) -> [ManagedReplica] {
+        replicas.filter { self[$0.id]?.isHealthy == true }
+    }
+}

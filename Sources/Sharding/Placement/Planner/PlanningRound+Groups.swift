@@ -1,0 +1,102 @@
+internal import Keyspace
+
+/// Creates and removes shard groups. The shard map balances shards over the groups that have joined.
+extension PlanningRound {
+    /// While every host stores every key, more groups would only split the caches and the write batches.
+    private func groupCount(forHosts count: Int) -> Int { count <= wanted ? 1 : min(count, map.shardCount) }
+
+    private func hasTimedOut(_ group: ManagedGroup) -> Bool {
+        planner.unavailableSince[group.gid].map { now >= $0 + planner.timing.joinTimeout } ?? false
+    }
+
+    /// The group holds no data, because it has never served or the operator has given it up, and it does not respond.
+    private func isVacant(_ group: ManagedGroup) -> Bool {
+        map.groups[group.gid]?.hasReported == false && hasTimedOut(group)
+    }
+
+    /// Ends a group that has left the shard map, or that failed before joining it. Returns false for all others.
+    mutating func dissolve(_ group: inout ManagedGroup) -> Bool {
+        guard group.gid != .controller else { return false }
+        guard !group.addresses.isEmpty else { return true }
+        if let mapped = map.groups[group.gid] {
+            // The operator may have joined this group, or another one with its ID.
+            group.isJoined = group.isJoined || mapped.addresses.contains(where: group.addresses.contains)
+            if group.isJoined { return false }
+        } else if !group.isJoined {
+            let failed = group.replicas.filter { $0.state == .initial && report(of: $0)?.condition == .failed }
+            let isUnneeded = !map.groups.isEmpty && usableHosts.count < wanted && areHostsSettled
+            guard hasTimedOut(group) || !failed.isEmpty || isUnneeded else { return false }
+            failedHosts += failed.compactMap(\.host)
+        } else if planner.unavailableSince[group.gid] != nil {
+            // The directories of a group that was given up stay on their hosts.
+            if hasTimedOut(group) { (group.replicas, group.adoptedAddresses) = ([], []) }
+            return true
+        }
+        group.adoptedAddresses = []
+        for replica in group.replicas { group[replica: replica.id]?.state = .deletable }
+        note(group.name, "deleting the empty group")
+        return true
+    }
+
+    /// Returns whether the set of groups is changing, which makes rebalancing premature.
+    mutating func adjustGroups() -> Bool {
+        let groups = registry.groups.filter { $0.gid != .controller && !$0.addresses.isEmpty }
+        let open = groups.filter { $0.isJoined && map.groups[$0.gid]?.isLeaving == false }
+        let serving = open.filter { !isVacant($0) }
+        let forming = groups.filter { !$0.isJoined }
+        guard forming.isEmpty else {
+            join(forming)
+            return true
+        }
+        let missing = groupCount(forHosts: usableHosts.count) - serving.count
+        if missing > 0 { return create(missing, isFirst: serving.isEmpty) }
+        // Twice the usual number is tolerated, so that replacing a host migrates no shard back and forth.
+        let limit = 2 * max(wanted, registry.hosts.count { $0.state == .active })
+        let pinned = Set(map.pinned.map(map.destination))
+        let surplus = open.filter(isVacant) + serving.filter { map.groups[$0.gid]?.weight != .zero }.dropFirst(limit)
+        plan.leaving = surplus.map(\.gid).filter { !pinned.contains($0) }
+        for gid in plan.leaving { note("group \(gid)", "leaving the shard map") }
+        return !plan.leaving.isEmpty || !map.moves.isEmpty
+    }
+
+    /// New groups join together, so that each shard migrates once.
+    private mutating func join(_ groups: [ManagedGroup]) {
+        let ready = groups.filter { group in
+            planner.views[group.gid]?.healthy(group.members).count ?? 0 >= wanted && group.addresses.count == wanted
+        }
+        for group in ready { note(group.name, "joining the shard map with the other new groups") }
+        guard ready.count == groups.count else { return }
+        for group in groups {
+            plan.joining[group.gid] = group.addresses
+            plan.registry[group: group.gid]?.isJoined = true
+        }
+    }
+
+    private mutating func create(_ count: Int, isFirst: Bool) -> Bool {
+        // The first write must not depend on a controller with a single replica.
+        let isControllerReady = registry[group: .controller]?.members.count ?? 0 >= wanted
+        guard isControllerReady, isFirst || (areHostsSettled && !hasAdoptedGroupNodes) else {
+            note("cluster", "new groups are created once the hosts and their replicas are stable")
+            return true
+        }
+        for index in 0..<count {
+            while map.groups[GroupID(registry.nextGroupID)] != nil
+                || registry[group: GroupID(registry.nextGroupID)] != nil
+            {
+                plan.registry.nextGroupID += 1
+            }
+            let group = ManagedGroup(gid: GroupID(registry.nextGroupID), isJoined: false)
+            guard let host = bestHost(for: group, replacing: nil),
+                plan.registry.assign(group.gid, to: host.id, as: .initial) != nil
+            else {
+                let reason = usableHosts.first.flatMap { obstacle(on: $0, for: group) } ?? "no host is free; add a host"
+                wait("cluster", "cannot create a group: \(reason)")
+                return index > 0
+            }
+            plan.registry.nextGroupID += 1
+            load[host.id, default: 0] += 1
+            note(group.name, "starting on \(host.address)")
+        }
+        return true
+    }
+}

@@ -1,0 +1,151 @@
+internal import Keyspace
+
+/// Moves each replica through its states. These steps also run while the operator has paused placement.
+extension PlanningRound {
+    /// Returns false if the group may start another change.
+    mutating func finishPendingChange(of group: inout ManagedGroup) -> Bool {
+        group.replicas.removeAll(where: canForget)
+        if group[replica: group.restarting].flatMap(report)?.restart == nil,
+            now >= planner.startedAt + planner.timing.hostTimeout
+        {
+            group.restarting = nil
+        }
+        if dissolve(&group) { return true }
+        guard let view = planner.views[group.gid] else {
+            explainMissingLeader(of: group)
+            return true
+        }
+        let stored = group
+        adopt(&group, view)
+        for replica in group.replicas { group[replica: replica.id]?.state = nextState(of: replica, in: stored, view) }
+        // A request may follow only from a state that the controller has stored.
+        guard group == stored else {
+            note(group.name, "updating its replicas")
+            return true
+        }
+        return removeMember(of: group, view) || addMember(of: group, view) || chooseSurplus(of: &group, view)
+    }
+
+    private func canForget(_ replica: ManagedReplica) -> Bool {
+        guard !replica.state.runs else { return false }
+        guard let host = host(of: replica), !isGone(host) else { return true }
+        guard let report = planner.report(of: host.id, now: now) else { return false }
+        return report.revision == registry.revision && report.replicas[replica.name] == nil
+    }
+
+    private mutating func explainMissingLeader(of group: ManagedGroup) {
+        guard let first = group.replicas.first, first.state == .initial || first.state == .restoring else {
+            return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla group recover`")
+        }
+        let text = "\(first.state == .initial ? "starting" : "restoring") on \(place(of: first))"
+        guard let problem = report(of: first)?.problem else { return note(group.name, text) }
+        wait(group.name, "\(text) failed: \(problem)")
+    }
+
+    private func adopt(_ group: inout ManagedGroup, _ view: GroupView) {
+        group.nextReplicaID = view.members.reduce(group.nextReplicaID) { max($0, $1.id + 1) }
+        guard !group.adoptedAddresses.isEmpty else { return }
+        group.adoptedAddresses = []
+        group.replicas = view.members.map { [gid = group.gid] in
+            ManagedReplica(gid: gid, id: $0.id, host: nil, address: $0.address, state: .member)
+        }
+    }
+
+    private mutating func nextState(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView)
+        -> ManagedReplica.State
+    {
+        let member = view[replica.id]
+        switch replica.state {
+        case .initial, .restoring: return member?.isVoter == true ? .member : replica.state
+        case .joining:
+            if member?.isVoter == true { return .member }
+            guard let host = host(of: replica), host.state == .active else { return .abandoned }
+            let timeout = isDown(host) ? min(replaceAfter, planner.timing.joinTimeout) : planner.timing.joinTimeout
+            guard report(of: replica)?.condition == .failed || isGone(host) || missingTime(of: replica) ?? 0 >= timeout
+            else { return .joining }
+            failedHosts.append(host.id)
+            wait(
+                group.name, "a new replica on \(host.address) failed: \(report(of: replica)?.problem ?? "no response")")
+            return .abandoned
+        // The operator has removed it, or has recovered the group without it.
+        case .member: return member == nil ? .leaving : .member
+        case .leaving:
+            return member == nil && map.groups[group.gid]?.addresses.contains(replica.address) != true
+                ? .retired : .leaving
+        case .abandoned: return member.map { $0.isVoter ? .leaving : .abandoned } ?? .deletable
+        case .retired:
+            let isComplete = member == nil && view.healthy(group.members).count >= wanted
+            return isComplete && report(of: replica) != nil ? .deletable : .retired
+        case .deletable: return .deletable
+        }
+    }
+
+    private mutating func request(_ kind: ReplicaPlan.Action.Kind, _ view: GroupView) {
+        let leader = view[view.leader.id]?.address ?? view.leader.address
+        plan.actions.append(.init(gid: view.leader.gid, leader: leader, kind: kind))
+    }
+
+    private mutating func removeMember(of group: ManagedGroup, _ view: GroupView) -> Bool {
+        let unwanted = view.members.filter { member in
+            // A delayed request can add a replica that has been deleted since.
+            guard let replica = group[replica: member.id] else { return !member.isActive && isManaged(member.address) }
+            return [.leaving, .abandoned, .retired, .deletable].contains(replica.state)
+        }
+        let healthy = view.healthy(group.members)
+        let spare = unwanted.first { !$0.isVoter || !$0.isActive }
+        guard let member = spare ?? (healthy.count >= wanted ? unwanted.first : nil) else {
+            for replica in group.replicas where replica.state == .leaving {
+                note(group.name, "the replica on \(place(of: replica)) leaves once the others are ready")
+            }
+            return false
+        }
+        note(group.name, "removing the replica on \(group[replica: member.id].map(place) ?? member.address)")
+        if member.id == view.leader.id, let successor = healthy.first(where: { !mustMove($0) }) ?? healthy.first {
+            request(.transferLeadership(to: successor.id), view)
+        } else {
+            request(.remove(id: member.id), view)
+        }
+        return true
+    }
+
+    private func isManaged(_ address: String) -> Bool {
+        guard let address = Address(address) else { return false }
+        return registry.hosts.compactMap { Address($0.address) }.contains {
+            $0.host == address.host && (1...ManagedHost.portSpan).contains(address.port - $0.port)
+        }
+    }
+
+    private mutating func addMember(of group: ManagedGroup, _ view: GroupView) -> Bool {
+        guard let replica = group.replicas.first(where: { $0.state == .joining }) else { return false }
+        let purpose = group[replica: replica.replaces].map { " to replace the one on \(place(of: $0))" } ?? ""
+        let text = "adding a replica on \(place(of: replica))\(purpose)"
+        guard let status = statuses[group.gid]?.first(where: { $0.id == replica.id }), status.role != .unknown else {
+            note(group.name, "\(text): starting")
+            return true
+        }
+        if view[replica.id] == nil { request(.add(id: replica.id, address: replica.address), view) }
+        note(group.name, "\(text): \(status.storageBytes >> 20) of about \(view.leader.storageBytes >> 20) MiB")
+        return true
+    }
+
+    private mutating func chooseSurplus(of group: inout ManagedGroup, _ view: GroupView) -> Bool {
+        let members = group.members
+        func rank(_ replica: ManagedReplica) -> (Int, Int) {
+            let isReplaced = members.contains { $0.replaces == replica.id }
+            return (
+                (isLost(replica) ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
+                overlap(of: host(of: replica), with: members)
+            )
+        }
+        guard members.count > wanted, let surplus = members.max(by: { rank($0) < rank($1) }) else { return false }
+        let others = group.members(except: surplus)
+        guard view.healthy(others).count >= (isLost(surplus) ? others.count / 2 + 1 : wanted) else {
+            note(group.name, "the replica on \(place(of: surplus)) leaves once the others are ready")
+            return true
+        }
+        group[replica: surplus.id]?.state = .leaving
+        for member in members { group[replica: member.id]?.replaces = nil }
+        note(group.name, "removing the replica on \(place(of: surplus))")
+        return true
+    }
+}

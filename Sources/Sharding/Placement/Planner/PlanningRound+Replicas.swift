@@ -1,0 +1,173 @@
+internal import Keyspace
+
+/// Decides which group gets a new replica, and on which host.
+extension PlanningRound {
+    /// In order of priority.
+    private enum Need: Comparable {
+        case replaceLost, addMissing, drain
+    }
+
+    /// Free space that a host needs beyond the size of a new replica.
+    private static let spareBytes: UInt64 = 64 << 20
+
+    /// Only groups with data count. One without a leader makes no progress and must not block the others.
+    private var mayRebuild: Bool {
+        let running = registry.groups.count { group in
+            group.isJoined && planner.views[group.gid] != nil && group.replicas.contains { $0.state == .joining }
+        }
+        return running < max(2, usableHosts.count / 10)
+    }
+
+    /// No host has just appeared, and none with replicas is down.
+    var areHostsSettled: Bool {
+        let latest = usableHosts.compactMap { planner.contacts[$0.id]?.upSince }.max() ?? now
+        return now >= latest + planner.timing.settleTime && outage.down == 0
+    }
+
+    /// Returns the groups that have all their replicas in good health.
+    mutating func startRepairs(of groups: [ManagedGroup]) -> [ManagedGroup] {
+        var needs: [(need: Need, healthy: Int, group: ManagedGroup, old: ManagedReplica?)] = []
+        var complete: [ManagedGroup] = []
+        for group in groups {
+            let healthy = planner.views[group.gid]?.healthy(group.members) ?? []
+            let unhealthy = group.members.filter { !healthy.contains($0) }
+            if let lost = group.members.first(where: isLost) {
+                needs.append((.replaceLost, healthy.count, group, lost))
+            } else if let replica = group[replica: group.restarting] {
+                let verb = report(of: replica)?.restart == .convert ? "converting" : "restarting"
+                note(group.name, "\(verb) the replica on \(place(of: replica))")
+            } else if group.members.count < wanted {
+                needs.append((.addMissing, healthy.count, group, nil))
+            } else if let replica = unhealthy.first(where: { !mustMove($0) }) {
+                explainWait(for: replica, of: group)
+            } else if let moving = unhealthy.first ?? group.members.first(where: mustMove) {
+                needs.append((.drain, healthy.count, group, moving))
+            } else {
+                complete.append(group)
+            }
+        }
+        for (need, _, group, old) in needs.sorted(by: { ($0.need, $0.healthy) < ($1.need, $1.healthy) }) {
+            start(need, of: group, replacing: old)
+        }
+        return complete
+    }
+
+    private mutating func explainWait(for replica: ManagedReplica, of group: ManagedGroup) {
+        let subject = "the replica on \(place(of: replica))"
+        guard let missing = missingTime(of: replica) else { return note(group.name, "\(subject) is not ready") }
+        let outlook =
+            isMassOutage
+            ? "healing is paused because \(outage.down) of \(outage.total) hosts are down; start them, or run "
+                + "`flotilla host remove` for those that are lost"
+            : "it is replaced in \((replaceAfter - min(missing, replaceAfter) + 999) / 1_000) s"
+        wait(group.name, "\(subject) does not respond; \(outlook)")
+    }
+
+    private mutating func start(_ need: Need, of group: ManagedGroup, replacing old: ManagedReplica?) {
+        let goal = old.map { "replace the replica on \(place(of: $0))" } ?? "reach \(wanted) replicas"
+        // Adopted nodes find the controller by their flags.
+        if need == .drain, group.gid == .controller, old?.host == nil, hasAdoptedGroupNodes {
+            return note(group.name, "it moves after the shard groups")
+        }
+        guard let target = bestHost(for: group, replacing: old) else {
+            let candidates = freeHosts(for: group, replacing: old)
+            let reason = candidates.first.flatMap { obstacle(on: $0, for: group) } ?? "no host is free; add a host"
+            return wait(group.name, "cannot \(goal): \(reason)")
+        }
+        let others = group.members(except: old)
+        if need == .drain, let source = old.flatMap(host), source.state == .draining,
+            overlap(of: target, with: others) > overlap(of: source, with: others)
+        {
+            return wait(
+                group.name,
+                "cannot \(goal) without more replicas in one zone; add a host to its zone, or run `flotilla host remove`"
+            )
+        }
+        guard mayRebuild || !group.isJoined || group.gid == .controller else {
+            return note(group.name, "queued behind other rebuilds to \(goal)")
+        }
+        addReplica(to: group, on: target, replacing: old)
+    }
+
+    var hasAdoptedGroupNodes: Bool {
+        registry.groups.contains { group in
+            group.gid != .controller && (!group.adoptedAddresses.isEmpty || group.replicas.contains { $0.host == nil })
+        }
+    }
+
+    /// Starts a move that spreads the group over more zones, or else evens out the load. Returns false if none helps.
+    mutating func rebalance(_ group: ManagedGroup) -> Bool {
+        var best: (gain: (Int, Int), old: ManagedReplica, target: ManagedHost)?
+        for old in group.members {
+            guard let source = host(of: old), let target = bestHost(for: group, replacing: old) else { continue }
+            let others = group.members(except: old)
+            let gain = (
+                overlap(of: source, with: others) - overlap(of: target, with: others),
+                group.gid == .controller ? 0 : load[source.id, default: 0] - load[target.id, default: 0]
+            )
+            // Moving across a difference of one replica would only reverse it.
+            if gain > best?.gain ?? (0, 1) { best = (gain, old, target) }
+        }
+        guard let best else { return false }
+        if !areHostsSettled {
+            note(group.name, "rebalancing starts once all hosts have been up for a few seconds")
+        } else if mayRebuild {
+            addReplica(to: group, on: best.target, replacing: best.old)
+        }
+        return true
+    }
+
+    /// One replica of a group, and one of a host, restarts at a time.
+    mutating func permitRestart(in group: ManagedGroup) {
+        for replica in group.members where report(of: replica)?.restart != nil {
+            let isHostBusy = registry.groups.contains { $0[replica: $0.restarting]?.host == replica.host }
+            guard !isHostBusy, map.moves.isEmpty, plan.joining.isEmpty else {
+                note(group.name, "the restart of the replica on \(place(of: replica)) is queued")
+                continue
+            }
+            plan.registry[group: group.gid]?.restarting = replica.id
+            return note(group.name, "restarting the replica on \(place(of: replica))")
+        }
+    }
+
+    private mutating func addReplica(to group: ManagedGroup, on target: ManagedHost, replacing old: ManagedReplica?) {
+        guard let replica = plan.registry.assign(group.gid, to: target.id, as: .joining) else {
+            failedHosts.append(target.id)
+            return wait(group.name, "\(target.address) has no free port for a replica; add a host")
+        }
+        plan.registry[group: group.gid]?[replica: replica.id]?.replaces = old?.id
+        note(group.name, "adding a replica on \(target.address)")
+        guard group.gid != .controller else { return }
+        load[target.id, default: 0] += 1
+        if let source = old?.host { load[source, default: 0] -= 1 }
+    }
+
+    // MARK: - Choosing a host
+
+    private func freeHosts(for group: ManagedGroup, replacing old: ManagedReplica?) -> [ManagedHost] {
+        if let old, convertsByReplacement(old), host(of: old)?.state == .active {
+            return usableHosts.filter { $0.id == old.host }
+        }
+        let taken = group.members(except: old.map(isLost) == true ? old : nil).map(\.host)
+        return usableHosts.filter { !taken.contains($0.id) }
+    }
+
+    func obstacle(on host: ManagedHost, for group: ManagedGroup) -> String? {
+        if let failure = planner.failures[host.id], now < failure.time + failure.pause {
+            let seconds = (failure.time + failure.pause - now + 999) / 1_000
+            return "a new replica failed on \(host.address), and is retried in \(seconds) s; see that host's log"
+        }
+        let leader = planner.views[group.gid]?.leader
+        let needed = (leader.map { $0.storageBytes - min($0.storageBytes, $0.reusableBytes) } ?? 0) + Self.spareBytes
+        guard planner.contacts[host.id]?.report.freeBytes ?? 0 < needed else { return nil }
+        return "\(host.address) needs \(needed >> 20) MiB of free disk space"
+    }
+
+    func bestHost(for group: ManagedGroup, replacing old: ManagedReplica?) -> ManagedHost? {
+        let others = group.members(except: old)
+        let occupied = group.replicas.filter(\.state.runs).map(\.host)
+        return freeHosts(for: group, replacing: old).filter { obstacle(on: $0, for: group) == nil }.map {
+            (host: $0, rank: (overlap(of: $0, with: others), occupied.contains($0.id) ? 1 : 0, load[$0.id] ?? 0))
+        }.min { $0.rank < $1.rank }?.host
+    }
+}

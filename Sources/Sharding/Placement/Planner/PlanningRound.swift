@@ -1,0 +1,141 @@
+internal import Keyspace
+
+/// One round of the planner: it finishes pending changes, then starts new ones by priority.
+struct PlanningRound {
+    private static let removedHostsMax: Int = 256
+
+    let planner: ReplicaPlanner
+    let map: ShardMap
+    let statuses: [GroupID: [NodeStatus]]
+    let now: UInt64
+    let hosts: [HostID: ManagedHost]
+    /// The hosts that may receive replicas.
+    let usableHosts: [ManagedHost]
+    var plan: ReplicaPlan
+    /// Hosts on which a new replica has failed.
+    var failedHosts: [HostID] = []
+    /// The number of shard group replicas that each host has once the pending changes have finished.
+    var load: [HostID: Int] = [:]
+
+    init(
+        _ planner: ReplicaPlanner, _ registry: HostRegistry, _ map: ShardMap, _ statuses: [GroupID: [NodeStatus]],
+        now: UInt64
+    ) {
+        (self.planner, self.map, self.statuses, self.now) = (planner, map, statuses, now)
+        plan = ReplicaPlan(registry: registry)
+        hosts = Dictionary(registry.hosts.map { ($0.id, $0) }) { first, _ in first }
+        usableHosts = registry.hosts.filter { $0.state == .active && planner.report(of: $0.id, now: now) != nil }
+    }
+
+    var registry: HostRegistry { plan.registry }
+    var wanted: Int { registry.settings.replicas }
+    var replaceAfter: UInt64 { UInt64(registry.settings.replaceAfterSeconds) * 1_000 }
+
+    mutating func run() {
+        let mismatches: [NodeStatus.Alarm.Kind] = [.controllerMismatch, .shardMismatch]
+        let alarmed = statuses.values.joined().filter { $0.alarms.contains { mismatches.contains($0.kind) } }
+        if let address = alarmed.map(\.address).min() {
+            return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
+        }
+        var idle: [ManagedGroup] = []
+        for var group in registry.groups {
+            let isBusy = finishPendingChange(of: &group)
+            let isEmpty = group.replicas.isEmpty && group.adoptedAddresses.isEmpty
+            plan.registry[group: group.gid] = isEmpty ? nil : group
+            if !isBusy, !isEmpty { idle.append(group) }
+        }
+        forgetHosts()
+        if !map.moves.isEmpty { note("cluster", "migrating \(map.moves.count) shards") }
+        guard !registry.isPaused else { return wait("cluster", "placement is paused; run `flotilla host resume`") }
+        for group in registry.groups where group.gid != .controller && map.groups[group.gid]?.isLeaving != true {
+            for host in group.staying.compactMap(\.host) { load[host, default: 0] += 1 }
+        }
+        let complete = startRepairs(of: idle)
+        let isResizing = adjustGroups()
+        for group in complete {
+            if !isResizing, rebalance(group) { continue }
+            permitRestart(in: group)
+        }
+    }
+
+    mutating func note(_ subject: String, _ text: String) {
+        plan.activities.append(.init(subject: subject, text: text, waiting: false))
+    }
+
+    mutating func wait(_ subject: String, _ text: String) {
+        plan.activities.append(.init(subject: subject, text: text, waiting: true))
+    }
+
+    // MARK: - Hosts and replicas
+
+    func host(of replica: ManagedReplica) -> ManagedHost? { replica.host.flatMap { hosts[$0] } }
+    func place(of replica: ManagedReplica) -> String { host(of: replica)?.address ?? replica.address }
+    func isDown(_ host: ManagedHost) -> Bool { planner.silence(of: host.id, now: now) >= planner.timing.hostTimeout }
+    func missingTime(of replica: ManagedReplica) -> UInt64? {
+        planner.missingSince[replica.name].map { now - min(now, $0) }
+    }
+
+    func report(of replica: ManagedReplica) -> HostReport.Replica? {
+        planner.report(of: replica.host, now: now)?.replicas[replica.name]
+    }
+
+    /// The host is down, and was removed or has been restarted on an empty directory.
+    func isGone(_ host: ManagedHost) -> Bool {
+        isDown(host) && (host.state == .removed || usableHosts.contains { $0.address == host.address })
+    }
+
+    /// The hosts that are expected to serve, and how many of them are down.
+    var outage: (down: Int, total: Int) {
+        let used = Set(registry.groups.flatMap(\.members).compactMap(\.host))
+        let expected = registry.hosts.filter { !isGone($0) && (!isDown($0) || used.contains($0.id)) }
+        return (expected.count(where: isDown), expected.count)
+    }
+
+    /// Many hosts that vanish together suggest a network fault, and rebuilding them would overload the others.
+    var isMassOutage: Bool {
+        let (down, total) = outage
+        return down >= 2 && 3 * down >= total
+    }
+
+    func isLost(_ replica: ManagedReplica) -> Bool {
+        guard let missing = missingTime(of: replica) else { return false }
+        if report(of: replica)?.condition == .failed || host(of: replica).map(isGone) == true { return true }
+        return missing >= replaceAfter && !isMassOutage
+    }
+
+    /// A sole replica converts by replacement, because stopping it would stop its group.
+    func convertsByReplacement(_ replica: ManagedReplica) -> Bool {
+        wanted == 1 && report(of: replica)?.restart == .convert
+    }
+
+    func mustMove(_ replica: ManagedReplica) -> Bool {
+        host(of: replica)?.state != .active || convertsByReplacement(replica)
+    }
+
+    /// How many of the replicas fail together with the host. Sharing the host outweighs sharing its zone.
+    func overlap(of host: ManagedHost?, with replicas: [ManagedReplica]) -> Int {
+        guard let host else { return 0 }
+        return replicas.reduce(0) { $0 + ($1.host == host.id ? 100 : self.host(of: $1)?.zone == host.zone ? 1 : 0) }
+    }
+
+    private mutating func forgetHosts() {
+        let used = Set(registry.groups.flatMap(\.replicas).compactMap(\.host))
+        let empty = registry.hosts.filter { !used.contains($0.id) }
+        let replaced = empty.filter { $0.state != .removed && isGone($0) }
+        for host in replaced + empty.filter({ $0.state == .removed }).dropLast(Self.removedHostsMax) {
+            plan.registry[host: host.id] = nil
+        }
+    }
+}
+
+extension ManagedGroup {
+    var members: [ManagedReplica] { replicas.filter { $0.state == .member } }
+
+    func members(except replica: ManagedReplica?) -> [ManagedReplica] { members.filter { $0.id != replica?.id } }
+
+    /// The replicas that remain once the pending change has finished.
+    package var staying: [ManagedReplica] {
+        let kept = replicas.filter { [.initial, .restoring, .joining, .member].contains($0.state) }
+        return kept.filter { replica in !kept.contains { $0.replaces == replica.id } }
+    }
+}

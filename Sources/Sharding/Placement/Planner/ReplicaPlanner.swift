@@ -1,0 +1,100 @@
+package import Keyspace
+
+/// Places and heals replicas. Each term of the controller has a new planner, so an election restarts all timers.
+///
+/// For each round, read the registry, then query the nodes at `addresses(in:)`, then call `plan`. Times are monotonic
+/// milliseconds. docs/internals/hosts.md gives the safety rules.
+package struct ReplicaPlanner: Sendable {
+    package struct Timing: Sendable {
+        /// A host without a report for this long is down.
+        package var hostTimeout: UInt64 = 5_000
+        /// Rebalancing starts when no host has appeared for this long, so hosts that start together are placed together.
+        package var settleTime: UInt64 = 5_000
+        /// A new replica or group that does not respond for this long is abandoned.
+        package var joinTimeout: UInt64 = 60_000
+        /// A host on which a new replica failed gets no other for this long. The pause doubles with each failure.
+        package var backoff: ClosedRange<UInt64> = 5_000...600_000
+
+        package init() {}
+    }
+
+    struct Contact: Sendable {
+        var report: HostReport
+        var time: UInt64
+        var upSince: UInt64
+    }
+
+    let timing: Timing
+    let startedAt: UInt64
+    private(set) var contacts: [HostID: Contact] = [:]
+    private(set) var views: [GroupID: GroupView] = [:]
+    /// By replica name: since when neither the controller nor the group's leader has reached it.
+    private(set) var missingSince: [String: UInt64] = [:]
+    /// Since when a group has had no healthy member.
+    private(set) var unavailableSince: [GroupID: UInt64] = [:]
+    private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
+    /// Includes members that are not in the registry.
+    private var memberAddresses: [GroupID: [String]] = [:]
+
+    package init(now: UInt64, timing: Timing = Timing()) { (startedAt, self.timing) = (now, timing) }
+
+    /// Returns whether the report has news that justifies a round.
+    @discardableResult
+    package mutating func record(_ report: HostReport, now: UInt64) -> Bool {
+        let previous = self.report(of: report.id, now: now) == nil ? nil : contacts[report.id]
+        contacts[report.id] = Contact(report: report, time: now, upSince: previous?.upSince ?? now)
+        return previous?.report.replicas != report.replicas
+    }
+
+    /// `nil` unless the host is up.
+    package func report(of host: HostID?, now: UInt64) -> HostReport? {
+        host.flatMap { contacts[$0] }.flatMap { now < $0.time + timing.hostTimeout ? $0.report : nil }
+    }
+
+    func silence(of host: HostID, now: UInt64) -> UInt64 { now - min(now, contacts[host]?.time ?? startedAt) }
+
+    package func addresses(in registry: HostRegistry) -> [String] {
+        Set(registry.groups.flatMap { $0.addresses + (memberAddresses[$0.gid] ?? []) }).sorted()
+    }
+
+    /// - Parameter statuses: of the nodes of this cluster that responded.
+    package mutating func plan(_ registry: HostRegistry, map: ShardMap, statuses: [NodeStatus], now: UInt64)
+        -> ReplicaPlan
+    {
+        let byGroup = Dictionary(grouping: statuses, by: \.gid)
+        observe(registry, byGroup, now: now)
+        var round = PlanningRound(self, registry, map, byGroup, now: now)
+        round.run()
+        for host in round.failedHosts {
+            let pause = failures[host].map { min(2 * $0.pause, timing.backoff.upperBound) }
+            failures[host] = (now, pause ?? timing.backoff.lowerBound)
+        }
+        return round.plan
+    }
+
+    private mutating func observe(_ registry: HostRegistry, _ statuses: [GroupID: [NodeStatus]], now: UInt64) {
+        let old = self
+        (views, missingSince, unavailableSince, memberAddresses) = ([:], [:], [:], [:])
+        contacts = contacts.filter { now < $1.time + timing.hostTimeout || registry[host: $0] != nil }
+        failures = failures.filter { now < $1.time + 2 * timing.backoff.upperBound }
+        for group in registry.groups {
+            let responses = statuses[group.gid] ?? []
+            let view = GroupView(responses, requiredIndex: old.views[group.gid]?.leader.commitIndex)
+            views[group.gid] = view
+            memberAddresses[group.gid] = responses.max { $0.lastApplied < $1.lastApplied }?.members.map(\.address)
+            if view?.members.contains(where: \.isHealthy) != true {
+                unavailableSince[group.gid] = old.unavailableSince[group.gid] ?? now
+            }
+            for replica in group.replicas where replica.state.runs {
+                let member = view?[replica.id]
+                let responds = responses.contains { $0.id == replica.id } && (member != nil || view == nil)
+                let isPreparing = report(of: replica.host, now: now)?.replicas[replica.name]?.condition == .preparing
+                if member?.isActive == true || responds || isPreparing { continue }
+                // A host that returns gets the whole delay to start its replicas.
+                let hostStart = replica.host.flatMap { contacts[$0]?.upSince } ?? 0
+                let since = old.missingSince[replica.name] ?? (view == nil ? nil : now)
+                missingSince[replica.name] = since.map { max($0, hostStart) }
+            }
+        }
+    }
+}

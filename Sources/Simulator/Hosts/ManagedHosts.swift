@@ -1,0 +1,52 @@
+internal import FlotillaPlacement
+internal import RaftLog
+
+/// The state of the scenarios `hosts` and `many-hosts`.
+final class ManagedHosts {
+    /// A machine that runs `flotilla start`.
+    final class Machine {
+        /// Its identity.
+        let report: HostReport
+        var registry: HostRegistry?
+        /// By node.
+        var supervision: [Int: ReplicaSupervision] = [:]
+        /// Nodes that ask for a planned restart.
+        var restarts: Set<Int> = []
+        var downUntil: UInt64 = 0
+        var isFlapping: Bool = false
+        var isDestroyed: Bool = false
+
+        init(_ report: HostReport) { self.report = report }
+    }
+
+    struct Planner {
+        let life: UInt64
+        let term: Term
+        var planner: ReplicaPlanner
+    }
+
+    static let replicas: Int = 3
+
+    var machines: [Machine] = []
+    /// A stored document is an index into this list.
+    var documents: [HostRegistry] = []
+    /// The newest registry that a controller has read.
+    var registry: HostRegistry = HostRegistry(id: "simulated", settings: HostRegistry.Settings())
+    /// By controller node.
+    var planners: [Int: Planner] = [:]
+    /// The operator repeats each until the registry has it.
+    var changes: [HostChange] = []
+    /// The incarnation with which each node's directory was created.
+    var directories: [Int: Incarnation] = [:]
+    var deleted: Set<Int> = []
+    /// The result of each group's first `entries` committed entries.
+    var memberships: [GroupID: (entries: Int, membership: Membership)] = [:]
+    var activities: [HostOverview.Activity] = []
+
+    /// Production's timeouts, scaled like the election timeout.
+    var timing: ReplicaPlanner.Timing {
+        var timing = ReplicaPlanner.Timing()
+        (timing.hostTimeout, timing.settleTime, timing.joinTimeout, timing.backoff) = (800, 800, 4_000, 200...2_000)
+        return timing
+    }
+}

@@ -1,0 +1,118 @@
+internal import Engines
+internal import FlotillaPlacement
+internal import Keyspace
+internal import RaftLog
+
+/// Supervises replicas, as `HostAgent` does.
+extension World {
+    private static let supervisionInterval: UInt64 = 100
+
+    var isManaged: Bool { options.hosts > 0 }
+
+    mutating func startHosts() throws {
+        managed.registry.settings.replaceAfterSeconds = 2
+        managed.registry.nextGroupID = 1
+        for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
+        managed.registry.assign(.controller, to: managed.machines[0].report.id, as: .initial)
+        managed.machines[0].registry = managed.registry
+        try createNodes(of: managed.registry)
+        administrator.isJoined = true
+        queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
+        queue.schedule(.hosts { try $0.injectHostFault() }, at: 3_000)
+    }
+
+    @discardableResult
+    func addHost(zone: String, address: String? = nil) -> ManagedHosts.Machine {
+        let id = "h\(managed.machines.count)"
+        let machine = ManagedHosts.Machine(HostReport(id: id, address: address ?? "\(id):1000", zone: zone))
+        managed.machines.append(machine)
+        note(at: id, "starts at \(machine.report.address) in zone \(zone)")
+        return machine
+    }
+
+    /// Group and replica IDs are consecutive, so they are also positions.
+    mutating func createNodes(of registry: HostRegistry) throws {
+        for replica in registry.groups.flatMap(\.replicas) {
+            if replica.gid.rawValue == groups.count { groups.append(WorldGroup(gid: replica.gid, founders: 1)) }
+            guard replica.id == groups[replica.gid].nodes.count else { continue }
+            let node = try addNode(Int(replica.id), of: replica.gid, at: replica.address)
+            groups[replica.gid].nodes.append(node)
+            if replica.id == 0 { foundAnew(replica.gid) }
+        }
+        report.nodes = nodes.count
+    }
+
+    func node(of replica: ManagedReplica) -> Int { groups[replica.gid].nodes[Int(replica.id)] }
+
+    /// The node is not expected to run any more.
+    func isRetired(_ node: Int) -> Bool {
+        isManaged && managed.registry[group: nodes[node].group]?[replica: nodes[node].id.rawValue]?.state.runs != true
+    }
+
+    private mutating func superviseHosts() throws {
+        guard !isEnding else { return }
+        queue.schedule(.hosts { try $0.superviseHosts() }, at: now + Self.supervisionInterval)
+        administrator.map = maps.last
+        var reports: [HostReport] = []
+        for machine in managed.machines where !machine.isDestroyed && machine.downUntil <= now {
+            reports.append(try supervise(machine))
+        }
+        // A deposed leader plans too.
+        for node in groups[.controller].nodes where nodes[node].shell?.driver.core.isLeader == true {
+            plan(on: node, reports.filter { _ in !chance(network.lossPercent) })
+        }
+        try checkGroupSizes()
+    }
+
+    private mutating func supervise(_ machine: ManagedHosts.Machine) throws -> HostReport {
+        var report = machine.report
+        guard let registry = machine.registry else { return report }
+        report.revision = registry.revision
+        let assigned = registry.replicas(on: report.id)
+        for node in Set(machine.supervision.keys).subtracting(assigned.map(node(of:))).sorted() {
+            try crash(node, powerFails: false)
+            machine.supervision[node] = nil
+        }
+        for replica in assigned where !managed.deleted.contains(node(of: replica)) {
+            report.replicas[replica.name] = try supervise(replica, on: machine, by: registry)
+        }
+        return report
+    }
+
+    private mutating func supervise(
+        _ replica: ManagedReplica, on machine: ManagedHosts.Machine, by registry: HostRegistry
+    )
+        throws -> HostReport.Replica
+    {
+        let node = node(of: replica)
+        var supervision = machine.supervision[node] ?? ReplicaSupervision()
+        defer { machine.supervision[node] = supervision }
+        // Faults are far more frequent here, so the restart backoff runs faster.
+        let time = 10 * now
+        if supervision.isRunning, !nodes[node].isUp { supervision.failed("it crashed", now: time) }
+        var step = supervision.next(
+            replica.state, hasDirectory: managed.directories[node] == nodes[node].incarnation,
+            hadDirectory: managed.directories[node] != nil, now: time)
+        if step == nil, registry[group: replica.gid]?.restarting == replica.id, machine.restarts.remove(node) != nil {
+            step = .stop
+        }
+        switch step {
+        case .start(let bootstraps):
+            note(node, "starts on \(machine.report.id)")
+            (managed.directories[node], nodesByAddress[replica.address]) = (nodes[node].incarnation, node)
+            let peers = bootstraps ? nil : registry[group: replica.gid]?.addresses
+            do { try start(node, joining: peers) } catch let error as EngineError { try stop(node, error) }
+        case .stop:
+            try crash(node, powerFails: false)
+            supervision.stopped()
+        case .delete:
+            try checkDeletion(of: node)
+            managed.deleted.insert(node)
+            report.replicasDeleted += 1
+        case nil: break
+        }
+        var result = HostReport.Replica(supervision.condition, engine: "memory")
+        result.restart = machine.restarts.contains(node) ? .convert : nil
+        return result
+    }
+}

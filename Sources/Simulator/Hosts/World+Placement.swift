@@ -1,0 +1,120 @@
+internal import Bytes
+internal import FlotillaPlacement
+internal import FlotillaSharding
+internal import Keyspace
+internal import RaftLog
+
+/// Runs the planner on a controller node, as `PlacementService` does.
+extension World {
+    mutating func plan(on node: Int, _ reports: [HostReport]) {
+        guard let term = nodes[node].shell?.driver.core.term, nodes[node].pausedUntil <= now else { return }
+        if managed.planners[node].map({ ($0.life, $0.term) == (nodes[node].life, term) }) != true {
+            let planner = ReplicaPlanner(now: now, timing: managed.timing)
+            managed.planners[node] = ManagedHosts.Planner(life: nodes[node].life, term: term, planner: planner)
+        }
+        for report in reports { managed.planners[node]?.planner.record(report, now: now) }
+        read(on: node) { world, result in
+            guard case .success(let view) = result, let layout = world.nodes[node].layout,
+                let map = try ControllerMachine.map(number: nil, layout: layout, in: view)
+            else { return }
+            guard let index = try HostsRecord(layout, in: view)?.document.withUnsafeBytes({ bigEndianNumber($0) })
+            else {
+                return world.store(world.managed.registry, on: node)
+            }
+            try world.runRound(world.managed.documents[Int(index)], map, reports, on: node)
+        }
+    }
+
+    private mutating func runRound(_ stored: HostRegistry, _ map: ShardMap, _ reports: [HostReport], on node: Int)
+        throws
+    {
+        if stored.revision > managed.registry.revision {
+            managed.registry = stored
+            try createNodes(of: stored)
+        }
+        var changed = stored
+        for report in reports {
+            guard let machine = managed.machines.first(where: { $0.report.id == report.id }) else { continue }
+            if machine.registry?.revision ?? 0 < stored.revision { machine.registry = stored }
+            if changed.admit(report) != nil { try destroy(machine) }
+        }
+        if let change = managed.changes.first {
+            try? changed.apply(change)
+            if changed == stored { managed.changes.removeFirst() }
+        }
+        guard changed == stored else { return store(changed, on: node) }
+        let statuses = (managed.planners[node]?.planner.addresses(in: stored) ?? []).compactMap {
+            status(at: $0, for: node)
+        }
+        guard let plan = managed.planners[node]?.planner.plan(stored, map: map, statuses: statuses, now: now) else {
+            return
+        }
+        for activity in plan.activities where !managed.activities.contains(activity) {
+            note(node, "\(activity.subject): \(activity.text)")
+        }
+        managed.activities = plan.activities
+        for action in plan.actions {
+            // Some requests arrive after the controller has moved on.
+            queue.schedule(
+                .hosts { $0.perform(action) }, at: now + delay(!isCalm && chance(10) ? 5_000 : network.delayMax))
+        }
+        if plan.registry != stored || !plan.leaving.isEmpty {
+            store(plan.registry, joining: plan.joining, leaving: plan.leaving, on: node)
+        }
+    }
+
+    private mutating func store(
+        _ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [], on node: Int
+    ) {
+        guard !isEnding else { return }
+        var registry = changed
+        registry.revision += 1
+        let record = HostsRecord(revision: registry.revision, document: bigEndianBytes(UInt64(managed.documents.count)))
+        managed.documents.append(registry)
+        let command = ControllerCommand.storeHosts(record, joining: joining, leaving: leaving)
+        propose(command.encoded(requestID: []), on: node) { world, _ in try world.act(on: node) { $0.changed() } }
+    }
+
+    private mutating func status(at address: String, for caller: Int) -> NodeStatus? {
+        guard let node = nodesByAddress[address], let core = nodes[node].shell?.driver.core,
+            nodes[node].pausedUntil <= now,
+            network.cut.isDisjoint(with: [.init(from: caller, to: node), .init(from: node, to: caller)]),
+            !chance(network.lossPercent)
+        else { return nil }
+        var status = NodeStatus(
+            gid: nodes[node].group, id: core.id.rawValue, address: address,
+            role: core.isLeader ? .leader : core.membership.isVoter(core.id) ? .follower : .learner, term: core.term,
+            commitIndex: core.commit, lastApplied: core.applied, firstIndex: core.firstIndex,
+            lastIndex: core.lastPosition.index, leaderID: core.leader?.rawValue)
+        status.members = core.membership.members.map {
+            var member = NodeStatus.Member(id: $0.id.rawValue, address: $0.address, isVoter: $0.standing == .voter)
+            member.isInactive = core.isLeader && !core.isLive($0.id)
+            return member
+        }
+        let marks = try? marks(node)
+        if marks?.unverifiedAt != nil { status.alarms.append(.init(.unverifiedSnapshot, "")) }
+        if marks?.quarantined.isEmpty != true { status.alarms.append(.init(.damagedShard, "")) }
+        return status
+    }
+
+    /// Includes the checks of `Node.change`.
+    private mutating func perform(_ action: ReplicaPlan.Action) {
+        guard !isEnding, let leader = nodesByAddress[action.leader], nodes[leader].group == action.gid,
+            nodes[leader].pausedUntil <= now, let core = nodes[leader].shell?.driver.core, core.isLeader
+        else { return }
+        switch action.kind {
+        case .add(let id, let address):
+            let node = nodes[groups[action.gid].nodes[Int(id)]]
+            guard node.isUp, !node.directory.hasJoined, core.membership[node.id] == nil else { return }
+            post(.change(.add(node.id, address: address, incarnation: node.incarnation)), to: leader)
+        case .remove(let id):
+            let remaining = core.membership.voters.filter { $0.rawValue != id }
+            guard core.membership[ReplicaID(id)] != nil, 2 * remaining.count(where: core.isLive) > remaining.count
+            else { return }
+            post(.change(.remove(ReplicaID(id))), to: leader)
+        case .transferLeadership(let id): return post(.transfer(ReplicaID(id)), to: leader)
+        }
+        note(leader, "\(action.kind)")
+        report.changes += 1
+    }
+}

@@ -1,0 +1,96 @@
+import FlotillaPlacement
+import Keyspace
+
+/// A planner with groups that execute its requests at once. Each round takes a second.
+struct ModelCluster {
+    var registry = HostRegistry(id: "test", settings: .init())
+    var map = ShardMap(
+        number: 0, clusterID: [1], groups: [:], shards: Array(repeating: .init(gid: 0, epoch: 0), count: 64))
+    var planner = ReplicaPlanner(now: 0)
+    var now: UInt64 = 0
+    var members: [GroupID: [NodeStatus.Member]] = [:]
+    var down: Set<HostID> = []
+    /// The controller cannot reach them, but the groups' leaders can.
+    var hidden: Set<HostID> = []
+    var full: Set<HostID> = []
+    /// By replica name.
+    var failed: Set<String> = []
+    var converting: Set<String> = []
+    var alarms: [NodeStatus.Alarm] = []
+    var catchesUp = true
+    var activities: [HostOverview.Activity] = []
+
+    init(zones: [String], replicas: Int = 3) {
+        (registry.settings.replicas, registry.settings.replaceAfterSeconds) = (replicas, 100)
+        for zone in zones { add(zone: zone) }
+        registry.assign(.controller, to: "h0", as: .initial)
+        run(60)
+    }
+
+    init(hosts: Int, replicas: Int = 3) { self.init(zones: Array(repeating: "", count: hosts), replicas: replicas) }
+
+    var replicas: [ManagedReplica] { registry.groups.flatMap(\.replicas) }
+    var waits: String { activities.filter(\.waiting).map(\.text).joined(separator: "\n") }
+
+    func load(_ host: HostID) -> Int { registry.replicas(on: host).count { $0.gid != .controller && $0.state.runs } }
+
+    mutating func add(zone: String = "", address: String? = nil) {
+        let id = "h\(registry.hosts.count)"
+        _ = registry.admit(HostReport(id: id, address: address ?? "\(id):5000", zone: zone))
+    }
+
+    mutating func run(_ rounds: Int) {
+        for _ in 0..<rounds {
+            now += 1_000
+            for host in registry.hosts where !down.union(hidden).contains(host.id) {
+                planner.record(report(host), now: now)
+            }
+            let statuses = registry.groups.flatMap { survey($0) }
+            let plan = planner.plan(registry, map: map, statuses: statuses, now: now)
+            (registry, activities) = (plan.registry, plan.activities)
+            for action in plan.actions { perform(action) }
+            for (gid, addresses) in plan.joining { map.groups[gid] = .init(addresses: addresses) }
+            for gid in plan.leaving { map.groups[gid] = nil }
+        }
+    }
+
+    private func report(_ host: ManagedHost) -> HostReport {
+        var report = HostReport(id: host.id, address: host.address, zone: host.zone)
+        if full.contains(host.id) { report.freeBytes = 0 }
+        for replica in registry.replicas(on: host.id) where replica.state != .deletable {
+            report.replicas[replica.name] = .init(failed.contains(replica.name) ? .failed : .running, engine: "lmdb")
+            report.replicas[replica.name]?.restart = converting.contains(replica.name) ? .convert : nil
+        }
+        return report
+    }
+
+    private mutating func survey(_ group: ManagedGroup) -> [NodeStatus] {
+        let running = group.replicas.filter {
+            $0.state.runs && !down.contains($0.host ?? "") && !failed.contains($0.name)
+        }
+        var list = members[group.gid] ?? [.init(id: 0, address: group.replicas[0].address, isVoter: true)]
+        for index in list.indices {
+            list[index].isInactive = !running.contains { $0.id == list[index].id }
+            if catchesUp, !list[index].isInactive { list[index].isVoter = true }
+        }
+        members[group.gid] = list
+        map.groups[group.gid]?.addresses = list.map(\.address)
+        let visible = running.filter { !hidden.contains($0.host ?? "") }
+        let leader = list.first { member in member.isVoter && visible.contains { $0.id == member.id } }?.id
+        return visible.map {
+            var status = NodeStatus(
+                gid: group.gid, id: $0.id, address: $0.address, role: $0.id == leader ? .leader : .follower, term: 1,
+                commitIndex: 1, lastApplied: 1, firstIndex: 1, lastIndex: 1, leaderID: leader, members: list)
+            status.alarms = alarms
+            return status
+        }
+    }
+
+    private mutating func perform(_ action: ReplicaPlan.Action) {
+        switch action.kind {
+        case .add(let id, let address): members[action.gid]?.append(.init(id: id, address: address, isVoter: false))
+        case .remove(let id): members[action.gid]?.removeAll { $0.id == id }
+        case .transferLeadership(let id): members[action.gid]?.sort { $0.id == id && $1.id != id }
+        }
+    }
+}
