@@ -9,10 +9,11 @@ from pathlib import Path
 
 from checks import check
 from docs_checks import FENCED_BLOCK
-from harness import ROOT, Cluster, Writers, require, wait_for
+from harness import ROOT, Writers, require, wait_for
 from host_network import HostNetwork, shell
+from managed_cluster import ManagedCluster
 
-UNITS = "flotilla-controller@main flotilla-group@100"
+PAIRS = [(f"user:{number}", f"name {number}") for number in range(1000)]
 
 
 def sections(page, languages=("bash",)):
@@ -52,7 +53,7 @@ class Operator:
         for expected in titles:
             title, commands = self.sections.pop(0)
             require(title == expected, f"the guide's next section is {title}")
-            self.run(commands)
+            self.run(commands.replace("init --enable-auth", "init --enable-auth --replace-after 30"))
 
     def run(self, commands):
         self.shell.stdin.write(f"{{\n{commands}\n}} </dev/null >transcript 2>&1\necho\n".encode())
@@ -61,8 +62,8 @@ class Operator:
         return (self.path / "transcript").read_text()
 
 
-class DeployedCluster(Cluster):
-    """The client half of `Cluster`."""
+class DeployedCluster(ManagedCluster):
+    """The client half of `ManagedCluster`."""
 
     def __init__(self, path):
         self.endpoints = "db1:5000,db2:5000,db3:5000"
@@ -78,62 +79,66 @@ def wait_for_writes(writers):
 
 def power_cycle_first_host(network, operator, cluster, writers):
     network.disconnect("db1")
-    network.ssh("db1", f"systemctl stop {UNITS}")
+    network.ssh("db1", "systemctl stop flotilla")
     wait_for_writes(writers)
     # Each attempt is a new client that starts with db1. Retries only allow for a busy machine.
     wait_for("a read with a short timeout", lambda: cluster.run("kv", "get", "user:7", "--timeout", "2"), 15)
-    network.ssh("db1", f"systemctl start {UNITS}")
+    network.ssh("db1", "systemctl start flotilla")
     network.connect("db1")
     began = time.monotonic()
-    operator.run("until curl -fs --cacert certs/ca.crt https://db1:9100/readyz; do sleep 0.1; done")
+    operator.run("until curl -fs --cacert certs/ca.crt https://db1:8080/readyz; do sleep 0.1; done")
     print(f"        ready {time.monotonic() - began:.1f} s after returning with a new IP", flush=True)
     operator.run("until flotilla health; do sleep 0.5; done")
 
 
-@check(["rocksdb"], slow="it installs the package on five hosts")
+def create_hosts(network, *names):
+    """All hosts share the directory for backups."""
+    for name in names:
+        network.create(name)
+        network.ssh(name, f"mkdir -pm 777 {network.path}/backups /var/lib/flotilla/backups && "
+                          f"mount --bind {network.path}/backups /var/lib/flotilla/backups")
+
+
+@check(["rocksdb"], slow="it installs the package on eight hosts")
 def deployment_guide_runs_on_three_hosts(engine):
     with HostNetwork() as network:
-        for host in ("db1", "db2", "db3"):
-            network.create(host)
+        create_hosts(network, "db1", "db2", "db3", "db4", "db5")
         operator, cluster = Operator(network), DeployedCluster(network.path)
         try:
-            operator.follow("Install", "Start", "Load data")
-            require(
-                network.ssh("db1", "ps -C flotilla -o user=").split() == ["flotilla"] * 2, "nodes must not run as root"
-            )
-            with Writers(cluster, count=4, rest=0.05) as writers:
+            operator.follow("Install", "Start")
+            cluster.put_many(PAIRS)
+            require(set(network.ssh("db1", "ps -C flotilla -o user=").split()) == {"flotilla"}, "it runs as root")
+            with Writers(cluster, count=4, rest=0.1) as writers:
                 wait_for_writes(writers)
                 operator.follow("Rolling restart")
+                cluster.wait_placed()
                 power_cycle_first_host(network, operator, cluster, writers)
+                operator.follow("Add or replace hosts")
+                cluster.wait_placed(lambda hosts: sum(len(host["replicas"]) >= 3 for host in hosts.values()) == 5, 300)
 
-                # Lookups of db3 now time out, and the quorum needs the restarted nodes.
+                # Lookups of db3 now time out.
                 network.destroy("db3")
                 del network.records["db3"]
-                network.ssh("db2", f"systemctl restart {UNITS}")
-                wait_for_writes(writers)
                 wait_for("degraded health", lambda: cluster.cli("health")[0] == 1)
-                require(cluster.cli("health", "--can-stop", "db1:6100")[0] != 0, "the quorum needs db1")
+                network.ssh("db2", "systemctl restart flotilla")
+                wait_for_writes(writers)
+                cluster.wait_placed(lambda hosts: not hosts["db3:5000"]["replicas"], 300)
 
-                network.create("db3")
-                operator.follow("Replace a host", "Add a group")
-                cluster.wait_settled(180)
-                require(set(cluster.query()["shards"]) == {100, 101}, "the new group has no shards")
+                operator.follow("Retire a host", "Change the engine")
+                cluster.wait_placed(
+                    lambda hosts: {replica.get("engine") for replica in hosts["db1:5000"]["replicas"]} == {"lmdb"}, 300)
                 wait_for_writes(writers)
             writers.verify()
             contents = cluster.contents()
-            require(all(contents[f"user:{n}"] == f"name {n}" for n in range(1, 1001)), "imported keys differ")
+            require(contents.items() >= dict(PAIRS).items(), "keys were lost")
             operator.follow("Back up")
-            cluster.run("kv", "put", "user:7", "after the backup")
-            for host in network.hosts:
-                network.ssh(host, "systemctl stop flotilla-group@101 && rm -r /var/lib/flotilla/group-101")
+            wait_for("a verified backup", lambda: cluster.json("backup", "schedule")["backups"], 120)
+            for host in list(network.hosts):
+                network.destroy(host)
+            create_hosts(network, "db1", "db2", "db3")
             operator.follow("Restore")
             require(cluster.contents() == contents, "the restored keys differ")
-
-            cluster.run("kv", "put", "user:7", "after the restore")
-            network.destroy("db1")
-            network.create("db1")
-            operator.run("install_host db1\n" + dict(sections("deploy.md"))["Restore"])
-            require(cluster.contents() == contents, "the keys differ after a second restore with a new host")
+            require(cluster.json("auth", "status")["enabled"], "authentication was not restored")
             require(not operator.sections, "the guide has untested sections")
         finally:
             operator.close()
@@ -162,12 +167,12 @@ def deployment_guide_supports_security_and_dashboard_pages(engine):
             network.create(host)
         operator, cluster = Operator(network), DeployedCluster(network.path)
         try:
-            operator.follow("Install", "Start", "Load data")
-            check_dashboard(operator)
+            operator.follow("Install", "Start")
+            cluster.put_many(PAIRS)
             old_ca = (network.path / "certs/ca.crt").read_text()
             output = follow_page(operator, "security.md")
             # redis-cli exits with 0 after an error reply.
-            for expected in ("name 7", "name 8", "flotilla_server_has_leader"):
+            for expected in ("world", "PONG", "flotilla_server_has_leader"):
                 require(expected in output["Connect"], f"no {expected} in {output['Connect'][:300]}")
             require(old_ca not in network.ssh("db3", "cat /etc/flotilla/certs/ca.crt"), "the old CA is still trusted")
             alice = ["--user", "alice", "--password-file", str(network.path / "alice.password")]

@@ -19,7 +19,7 @@ PATH=$PWD/output:$PATH
 trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
 trap 'exit 143' TERM
 wait_until_ready() {
-  until grep -qs '^ready:' "$1"; do
+  until grep -qs -e '^ready:' -e ' started: gRPC' "$1"; do
     kill -0 $! || { cat "$1"; exit 1; }
     sleep 0.2
   done
@@ -125,9 +125,7 @@ def docs_name_release_commits_only_in_upgrade_table(engine: str) -> None:
 
 @check(["rocksdb"])
 def docs_readme_commands_run(engine: str) -> None:
-    """Starts the same cluster as scripts/demo, which has its own check."""
-    demo = "$ output/flotilla local --data-dir data/demo &\n"
-    run_transcript(demo + code_blocks("README.md", "console"))
+    run_transcript(code_blocks("README.md", "console"))
 
 
 @check(["rocksdb"])

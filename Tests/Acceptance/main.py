@@ -37,6 +37,7 @@ import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401
 import loss_checks  # noqa: F401
+import managed_host_checks  # noqa: F401
 import move_checks  # noqa: F401
 import move_control_checks  # noqa: F401
 import offline_checks  # noqa: F401

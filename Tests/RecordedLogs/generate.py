@@ -66,6 +66,8 @@ def controller_log(version):
         log += [(f"auth{number}", 19, *change) for number, change in enumerate(changes)]
     if version >= 4:
         log += [("", 20, priority) for priority in (1, 3, 3, 2)]
+        # The second entry has a stale revision.
+        log += [("", 21, 1, "{}", 1, 6, 1, "g6:1", 0), ("", 21, 1, "{}", 0, 1, 6), ("", 21, 2, "[]", 0, 1, 6)]
     return log
 
 

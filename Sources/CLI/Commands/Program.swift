@@ -56,7 +56,7 @@ package enum Program {
             var command = try await Flotilla.asyncParseAsRoot(config?.arguments ?? arguments)
             if let config, arguments.contains("--check-config") { try StandardOutput.write(config.summary) }
             let node = (command as? GroupVerb.Serve)?.serve ?? (command as? ControllerVerb.Serve)?.serve
-            let cores = node.map { ServeOptions.cores(nodesPerHost: $0.nodesPerHost) }
+            let cores = (command is StartCommand ? 1 : node?.nodesPerHost).map(ServeOptions.cores)
             FlotillaClient.prepareProcess(
                 eventLoops: node?.sizing.eventLoops, default: cores.map(ServeOptions.defaultEventLoops))
             if var command = command as? any AsyncParsableCommand {
@@ -120,7 +120,7 @@ package struct Flotilla: AsyncParsableCommand {
         abstract: "A distributed, sharded, linearizable key-value store.",
         discussion: """
             Example:
-              flotilla local &
+              flotilla start &
               flotilla kv put hello world
               flotilla kv get hello
 
@@ -130,6 +130,7 @@ package struct Flotilla: AsyncParsableCommand {
             """,
         version: versionText,
         subcommands: [
+            StartCommand.self, InitCommand.self, HostCommand.self,
             KvVerb.self, ControllerVerb.self, GroupVerb.self, HealthCommand.self, LocalVerb.self, BenchVerb.self,
             SnapshotVerb.self,
             BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, UserCommand.self, RoleCommand.self,

@@ -62,6 +62,8 @@ package enum ControllerRPC {
 }
 
 package struct HostListing: Codable, Sendable {
+    package static let absence: String = "this cluster has no managed hosts; see `flotilla init --adopt`"
+
     package let registry: HostRegistry
     package let overview: HostOverview
 }

@@ -92,6 +92,10 @@ enum RecordSamples {
         ("pass-time", .passTime), ("pin", .pin(6, to: nil)), ("pin-elsewhere", .pin(6, to: 101)),
         ("unpin", .unpin([6, 300])), ("weigh", .weigh([100: GroupWeight(rawValue: 2_500), 101: .zero])),
         ("set-move-priority", .setMovePriority(.low)),
+        (
+            "store-hosts",
+            .storeHosts(HostsRecord(revision: 3, document: [123, 125]), joining: [100: ["a:1"]], leaving: [101])
+        ),
     ]
 
     static let memberships: [Named<Membership>] = [

@@ -3,6 +3,7 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHost
 import FlotillaServer
 internal import FlotillaSharding
 internal import Keyspace
@@ -39,9 +40,9 @@ struct ControllerVerb: AsyncParsableCommand {
             options.forwardsRequests = serve.forward
             options.balancesLeaders = serve.leaderBalancing
             try await serve.run(options) {
-                let node = try await ControllerNode(options, log: serve.logger)
+                let node = try await ControllerNode(options, log: serve.logger) { PlacementService($0) }
                 return ServeArguments.Running(
-                    untilFailure: { await node.untilFailure() }, failure: { node.failure.map { "\($0)" } },
+                    untilFailure: { await node.untilFailure() }, failure: { node.failure },
                     stop: { await node.stop(closesConnections: false) })
             }
         }

@@ -66,7 +66,7 @@ struct GroupVerb: AsyncParsableCommand {
             try await serve.run(options) {
                 let node = try await GroupNode(options, log: serve.logger)
                 return ServeArguments.Running(
-                    untilFailure: { await node.untilFailure() }, failure: { node.failure.map { "\($0)" } },
+                    untilFailure: { await node.untilFailure() }, failure: { node.failure },
                     stop: { await node.stop(closesConnections: false) })
             }
         }

@@ -2,6 +2,7 @@ public import ArgumentParser
 public import Engines
 import FlotillaCommandSupport
 import FlotillaHTTPService
+import FlotillaHost
 import FlotillaServer
 package import FlotillaTLS
 internal import Glibc
@@ -64,6 +65,9 @@ struct ServeArguments: ParsableArguments {
     @Option(help: "The format of log lines.") var logFormat: ServerLog.Format = .text
     @OptionGroup var file: ConfigOptions
     @Flag(help: .hidden) var exitWithParent = false
+    /// Set by `flotilla start`, which reads the reason for a failure from standard output.
+    @Flag(help: .hidden) var managed: Bool = false
+    @Option(help: .hidden) var joiningAddress: String?
 
     var addresses: [String] { commaList(cluster) }
 
@@ -72,7 +76,7 @@ struct ServeArguments: ParsableArguments {
     struct Running: Sendable {
         /// Returns once `failure` says something, or the task is cancelled.
         var untilFailure: @Sendable () async -> Void
-        var failure: @Sendable () -> String?
+        var failure: @Sendable () -> NodeFailure?
         var stop: @Sendable () async -> Void
     }
 
@@ -86,7 +90,7 @@ struct ServeArguments: ParsableArguments {
             throw ValidationError("--tls-mode needs certificates; give --certs-dir.")
         }
         let nodes = try addressList(cluster, "--cluster")
-        guard id < UInt64(nodes.count) else {
+        guard id < UInt64(nodes.count) || joiningAddress != nil else {
             throw ValidationError("--id \(id) is not in --cluster, which names nodes 0 to \(nodes.count - 1).")
         }
         if let listen, Address(listen) == nil { throw ValidationError("--listen takes IP:PORT, not \"\(listen)\".") }
@@ -106,6 +110,7 @@ struct ServeArguments: ParsableArguments {
     /// Sets the log format and the Raft timeouts, and loads the node's certificates.
     func complete(_ options: inout ServeOptions) throws {
         ServerLog.use(logFormat)
+        options.joiningAddress = joiningAddress
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
         sizing.warnIfCacheExceedsMemory(nodesPerHost: nodesPerHost)
         (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)
@@ -116,7 +121,7 @@ struct ServeArguments: ParsableArguments {
     }
 
     /// The node's listeners that accept plaintext. They share one address.
-    private static func doors(of options: ServeOptions) throws(ServeError) -> [Door] {
+    static func doors(of options: ServeOptions) throws(ServeError) -> [Door] {
         let endpoint = try options.validated()
         if options.requiresTLS { return [] }
         var doors = [Door(endpoint, to: "read and change everything")]
@@ -133,22 +138,29 @@ struct ServeArguments: ParsableArguments {
         return doors
     }
 
-    func run(_ options: ServeOptions, _ start: () async throws -> Running) async throws {
-        let running: Running
-        do {
-            try doors.allow(Self.doors(of: options))
-            if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
-            running = try await start()
-        } catch let error as ServeError {
-            ServerLog.report(error.description)
+    private func report(failure: String) {
+        ServerLog.report(failure)
+        if managed { try? StandardOutput.writeLine(failure) }
+    }
+
+    /// Turns the errors of a server's start into a message and an exit code.
+    func reportingStartFailure<Value>(_ body: () async throws -> Value) async throws -> Value {
+        do { return try await body() } catch let error as ServeError {
+            report(failure: error.description)
             throw ExitCode(error.exitCode)
         } catch let error as ListenError {
-            ServerLog.report(error.description)
+            report(failure: error.description)
             throw Exit.unavailable
         } catch let error as EngineError {
-            ServerLog.report(error.description)
+            report(failure: error.description)
             throw Exit.failed
         }
+    }
+
+    func run(_ options: ServeOptions, _ start: () async throws -> Running) async throws {
+        try await reportingStartFailure { try doors.allow(Self.doors(of: options)) }
+        if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
+        let running = try await reportingStartFailure(start)
         let signals = StopSignals(exitWithParent: exitWithParent)
         logger.info("flotilla \(serverBuild) started", metadata: ["engine": "\(engine)", "pid": "\(getpid())"])
         await withTaskGroup { group in
@@ -159,9 +171,10 @@ struct ServeArguments: ParsableArguments {
         }
         // Asked once more: a signal may come together with the end of the replica.
         if let failure = running.failure() {
-            ServerLog.report(failure)
+            report(failure: failure.description)
             // Nothing can be saved any more; leaving at once can't make it worse.
             fflush(nil)
+            if managed, case .stopped = failure { ProcessEnd.now(SupervisedProcess.storageFailure) }
             ProcessEnd.now(Exit.failed.rawValue)
         }
         logger.info("shutting down")

@@ -25,7 +25,8 @@ struct RestartCheck: Sendable {
     /// The configuration file may name other files by now.
     private func reconfigured() throws -> RestartCheck {
         let environment = ProcessInfo.processInfo.environment
-        guard let path = serve.file.config ?? environment[ServerConfig.fileVariable], !Self.isStream(path),
+        guard !serve.managed, let path = serve.file.config ?? environment[ServerConfig.fileVariable],
+            !Self.isStream(path),
             let config = try ServerConfig(Array(ArgumentText.commandLine().dropFirst()), environment: environment)
         else { return self }
         return switch try Flotilla.parseAsRoot(config.arguments) {
@@ -38,7 +39,8 @@ struct RestartCheck: Sendable {
     private func readFiles() throws {
         if let passwordFile, !Self.isStream(passwordFile) { _ = try PasswordFile.read(passwordFile) }
         guard let files = serve.tls.files else { return }
-        _ = try CertificateStore(files, verifier: .openSSL, nodeAddress: Address(serve.addresses[Int(serve.id)]))
+        _ = try CertificateStore(
+            files, verifier: .openSSL, nodeAddress: Address(serve.joiningAddress ?? serve.addresses[Int(serve.id)]))
     }
 
     /// A pipe, socket or terminal cannot be read twice.

@@ -10,7 +10,7 @@ struct ServerConfig {
     private static var servers: [(words: [String], command: any ParsableCommand.Type)] {
         [
             (["controller", "serve"], ControllerVerb.Serve.self), (["group", "serve"], GroupVerb.Serve.self),
-            (["dashboard"], DashboardVerb.self),
+            (["dashboard"], DashboardVerb.self), (["start"], StartCommand.self),
         ]
     }
 

@@ -1,0 +1,123 @@
+import ArgumentParser
+import Client
+import Engines
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
+import FlotillaServer
+
+struct HostCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "host", abstract: "List, drain and remove hosts, and pause automatic placement.",
+        subcommands: [List.self, Drain.self, Remove.self, Pause.self, Resume.self, ConvertReplica.self])
+
+    struct Target: ParsableArguments {
+        @Argument(help: "The host's address, name or ID.") var host: String
+        @Flag(help: "Wait until the host has no replicas.") var wait: Bool = false
+        @OptionGroup var cluster: ClusterOptions
+
+        func submit(_ change: HostChange) async throws {
+            // A removed host stops, so the wait keeps the client that has found the controller.
+            let controller = cluster.makeController()
+            let registry = try await controller.change(change)
+            if wait {
+                let id = try registry.host(named: host).id
+                _ = try await PlacementWaiter(cluster, controller).wait {
+                    !$0.registry.replicas(on: id).contains(where: \.state.runs)
+                }
+            }
+            try cluster.confirm(registry)
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "list", abstract: "Print the hosts, their replicas, and the progress of placement.")
+
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws {
+            guard let listing = try await cluster.makeController().hosts() else {
+                throw ClientError(.failedPrecondition, HostListing.absence)
+            }
+            try listing.overview.write(as: cluster.format)
+        }
+    }
+
+    struct Drain: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "drain", abstract: "Move all replicas off a host without lowering fault tolerance.")
+
+        @OptionGroup var target: Target
+        @Flag(help: "Let the host have replicas again.") var cancel: Bool = false
+
+        func validate() throws {
+            if cancel, target.wait { throw ValidationError("Give --cancel or --wait, not both.") }
+        }
+
+        func run() async throws {
+            try await target.submit(cancel ? .undrain(host: target.host) : .drain(host: target.host))
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "remove", abstract: "Remove a host permanently, after moving or rebuilding its replicas.",
+            discussion: "A dead host's replicas are rebuilt at once. A running host stops when it is empty.")
+
+        @OptionGroup var target: Target
+
+        func run() async throws { try await target.submit(.remove(host: target.host)) }
+    }
+
+    struct Pause: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "pause", abstract: "Pause healing, draining and rebalancing. Changes in progress finish.")
+
+        @OptionGroup var cluster: ClusterOptions
+
+        func run() async throws { try await cluster.confirm(cluster.makeController().change(HostChange.pause)) }
+    }
+
+    struct Resume: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "resume", abstract: "Resume automatic placement.")
+
+        @OptionGroup var cluster: ClusterOptions
+        @Flag(help: "Wait until placement is complete.") var wait: Bool = false
+
+        func run() async throws {
+            let registry = try await cluster.makeController().change(HostChange.resume)
+            if wait { _ = try await PlacementWaiter(cluster).wait { $0.overview.activities.isEmpty } }
+            try cluster.confirm(registry)
+        }
+    }
+
+    /// A child process of `flotilla start`.
+    struct ConvertReplica: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "convert-replica", shouldDisplay: false)
+
+        @Argument(transform: ArgumentText.path) var directory: String
+        @Argument var engine: EngineKind?
+
+        func run() async throws {
+            let signals = StopSignals(exitWithParent: true)
+            Task {
+                await signals.wait()
+                ProcessEnd.now(Exit.failed.rawValue)
+            }
+            do { try await offload { try EngineConversion(directory).run(to: engine) } } catch {
+                try StandardOutput.writeLine("\(error)")
+                throw Exit.failed
+            }
+        }
+    }
+}
+
+extension ClusterOptions {
+    fileprivate func confirm(_ registry: HostRegistry) throws {
+        try format == .json ? confirmJSON(["revision": registry.revision]) : StandardOutput.confirm("OK")
+    }
+}

@@ -1,0 +1,82 @@
+import ArgumentParser
+import Client
+import FlotillaAuth
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHost
+package import FlotillaPlacement
+
+extension HostRegistry.RedisMode: ExpressibleByArgument {}
+
+struct InitCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "init", abstract: "Create a cluster from started hosts. Run it once.",
+        discussion: """
+            It waits up to --timeout for every host in --join, and then until the cluster serves. Interrupting the \
+            second wait does not stop the cluster.
+
+            Example: flotilla init --endpoints db1:5000 --enable-auth
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @Option(help: "Replicas of each group, 1 to 7 (default: 3).") var replicas: Int?
+    @Option(help: "Seconds after which a dead host's replicas are rebuilt (default: 600).") var replaceAfter: Int?
+    @Option(help: "Number of shards, 1 to 1024 (default: 64).") var shards: Int?
+    @Option(help: "The Redis mode of all hosts (default: standalone).") var respMode: HostRegistry.RedisMode?
+    @Flag(help: "Make the user of your client certificate an admin, and enable authentication.")
+    var enableAuth: Bool = false
+    @Option(help: "Move the running cluster with these controllers, HOST:PORT,…, onto the hosts.") var adopt: String?
+
+    private var request: InitRequest {
+        var request = InitRequest()
+        (request.replicas, request.replaceAfterSeconds) = (replicas, replaceAfter)
+        (request.shards, request.redisMode, request.adopt) = (shards, respMode, adopt.map(commaList))
+        return request
+    }
+
+    func validate() throws {
+        if let problem = request.settings().problem { throw ValidationError(problem + ".") }
+        guard let adopt else { return }
+        _ = try addressList(adopt, "--adopt")
+        if shards != nil { throw ValidationError("An adopted cluster keeps its shards; omit --shards.") }
+        if respMode == nil {
+            throw ValidationError("--adopt needs the --resp-mode that the cluster's Redis clients use now.")
+        }
+    }
+
+    func run() async throws {
+        if enableAuth, !cluster.security.usesTLS {
+            throw ValidationError("--enable-auth needs a client certificate; give --certs-dir.")
+        }
+        try await initialize()
+        let listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
+        if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
+        if enableAuth { try await enableAuthentication() }
+        try listing.overview.write(as: cluster.format)
+    }
+
+    private func initialize() async throws {
+        let (client, request) = (cluster.makeStatusClient(), request)
+        let timeout = Duration.seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
+        let deadline = ContinuousClock.now + timeout
+        while true {
+            do {
+                return try await client.initialize(
+                    request, at: cluster.addresses[0], timeout: max(timeout, .seconds(30)))
+            } catch { guard error.code == .unavailable, .now < deadline else { throw error } }
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
+    private func enableAuthentication() async throws {
+        let controller = cluster.makeController()
+        let status = try await controller.authStatus()
+        guard !status.isEnabled else { return }
+        let user = status.rights.user
+        let exists = try await controller.usersAndRoles().users.contains { $0.name == user }
+        _ = try await controller.change(
+            exists ? .grantRoles(user: user, ["admin"]) : .addUser(user, password: [], roles: ["admin"]))
+        _ = try await controller.change(.enable(force: false))
+        note("authentication is enabled, and \(user) is an admin")
+    }
+}

@@ -1,0 +1,145 @@
+import ArgumentParser
+import Engines
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHTTPService
+import FlotillaHost
+import FlotillaPlacement
+import FlotillaServer
+import FlotillaTLS
+import Glibc
+import Keyspace
+import Logging
+
+struct StartCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "start", abstract: "Run a host, with all the replicas that the cluster assigns to it.",
+        discussion: """
+            A host on loopback without --join is a cluster by itself. Otherwise, start every host and run `flotilla \
+            init` once. Replicas use the 99 ports above --listen.
+
+            Example:
+              flotilla start --data-dir data --listen 10.0.0.1:5000 --certs-dir certs \\
+                --join 10.0.0.1:5000,10.0.0.2:5000,10.0.0.3:5000
+            """)
+
+    @Option(help: "The host's data directory.", transform: ArgumentText.path) var dataDir: String = "flotilla-host"
+    @Option(help: "The gRPC address, HOST:PORT. A host name binds to all interfaces (default: 127.0.0.1:50051).")
+    var listen: String?
+    @Option(help: "The name or IP address at which others reach this host (default: the one in --listen).")
+    var advertise: String?
+    @Option(help: "The addresses of some hosts of the cluster, HOST:PORT,… It may include this host.") var join: String?
+    @Option(help: "The host's failure domain. A group's replicas are spread over zones.") var zone: String?
+    @Option(help: "rocksdb, lmdb or sqlite (default: the directory's engine, or rocksdb).") var engine: EngineKind?
+    @Flag(help: "Convert existing replicas to --engine, one at a time.") var convert: Bool = false
+    @Option(help: "The port for Redis clients (default: 1 above --listen, or 6379 without it).") var respPort: Int?
+    @Option(help: "The port for the dashboard, health and metrics (default: 2 above --listen, or 8080 without it).")
+    var httpPort: Int?
+    @OptionGroup var tuning: HostTuningOptions
+    @OptionGroup(title: "Security") var tls: ServerTLSOptions
+    @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
+    var tlsMode: ServerTLS.Mode?
+    @OptionGroup var doors: DoorArguments
+    @OptionGroup var file: ConfigOptions
+
+    private var endpoint: Address { listen.flatMap { Address($0) } ?? Address(host: "127.0.0.1", port: 50_051) }
+    private var bound: Address { endpoint.isIPAddress ? endpoint : Address(host: "0.0.0.0", port: endpoint.port) }
+    private var address: Address { advertise.map { Address($0) ?? Address(host: $0, port: endpoint.port) } ?? endpoint }
+
+    private var ports: (redis: Int, http: Int) {
+        (
+            respPort ?? (listen == nil ? 6_379 : endpoint.port + 1),
+            httpPort ?? (listen == nil ? 8_080 : endpoint.port + 2)
+        )
+    }
+
+    func validate() throws {
+        if let listen, Address(listen) == nil { throw ValidationError("--listen takes HOST:PORT, not \"\(listen)\".") }
+        if address.isNobodys { throw ValidationError("Others cannot reach \(address); add --advertise HOST.") }
+        if address.port != endpoint.port { throw ValidationError("--advertise must have the port of --listen.") }
+        if let problem = ManagedHost.problem(address: "\(address)", zone: zone ?? "") { throw ValidationError(problem) }
+        if let join { _ = try addressList(join, "--join") }
+        if dataDir.isEmpty { throw ValidationError("--data-dir names no directory.") }
+        if engine == nil, convert || !tuning.engineOption.isEmpty {
+            throw ValidationError("\(convert ? "--convert" : "--engine-option") needs --engine.")
+        }
+        for (flag, port) in [("--resp-port", ports.redis), ("--http-port", ports.http)] {
+            try require(flag, port, in: 1...65_535)
+            if port == endpoint.port || (4..<ManagedHost.portSpan).contains(port - endpoint.port) {
+                throw ValidationError("\(flag) \(port) is reserved for gRPC and the replicas; choose another port.")
+            }
+        }
+        if ports.redis == ports.http { throw ValidationError("--resp-port and --http-port must differ.") }
+        _ = try asGroupNode()
+    }
+
+    private var nodeFlags: [String] {
+        let values = [
+            "certs-dir": tls.certsDir, "tls-ca": tls.tlsCa, "tls-cert": tls.tlsCert, "tls-key": tls.tlsKey,
+            "tls-mode": tlsMode?.rawValue,
+        ]
+        return HostTuningOptions.flags(values) + (doors.insecure ? ["--insecure"] : []) + tuning.nodeFlags
+    }
+
+    /// The host's flags as those of one node, so that they are validated and loaded in the same way.
+    func asGroupNode() throws -> GroupVerb.Serve {
+        let own = [
+            "--gid=1", "--id=0", "--cluster=\(address)", "--db=.", "--engine=\(engine ?? .rocksdb)",
+            "--resp-port=\(ports.redis)",
+        ]
+        do {
+            return try GroupVerb.Serve.parse(
+                own + nodeFlags + tuning.groupFlags + tuning.engineFlags + tuning.redisFlags + tuning.hostFlags)
+        } catch { throw ValidationError(GroupVerb.Serve.message(for: error)) }
+    }
+
+    private func hostOptions(_ node: GroupVerb.Serve) throws -> HostOptions {
+        var gateway = ServeOptions(
+            id: 0, gid: .controller, cluster: ["\(address)"], controllers: [], directory: dataDir,
+            engine: engine ?? .rocksdb, listen: "\(bound)", httpPort: ports.http,
+            memoryBudgetMebibytes: tuning.memoryBudget.map { max($0 / 2, ServeOptions.memoryBudgetRange.lowerBound) })
+        try node.resp.complete(&gateway)
+        try node.serve.complete(&gateway)
+        var options = HostOptions(gateway: gateway)
+        (options.join, options.zone) = (commaList(join ?? ""), zone ?? "")
+        (options.engine, options.converts) = (engine, convert)
+        options.initializesItself = join == nil && address.isLoopback
+        (options.cacheSize, options.memoryBudget) = (tuning.cacheSize, tuning.memoryBudget)
+        (options.nodeFlags, options.groupFlags) = (nodeFlags, tuning.groupFlags)
+        (options.engineFlags, options.redisFlags) = (tuning.engineFlags, tuning.redisFlags)
+        return options
+    }
+
+    func run() async throws {
+        let node = try asGroupNode()
+        let options = try hostOptions(node)
+        try await node.serve.reportingStartFailure {
+            try doors.allow(ServeArguments.doors(of: options.gateway))
+            if file.checkConfig { return try StandardOutput.writeLine("the configuration is valid") }
+            for port in [bound.port, ports.redis, ports.http] {
+                try Address(host: bound.host, port: port).checkIsFree()
+            }
+            try await serve(options, log: node.serve.logger)
+        }
+    }
+
+    private func serve(_ options: HostOptions, log: Logger) async throws {
+        let signals = StopSignals()
+        let agent = try HostAgent(options, log: log)
+        try await agent.start()
+        log.info(
+            "flotilla \(serverBuild) started: gRPC on \(address), Redis on port \(ports.redis), HTTP on port \(ports.http)",
+            metadata: ["data": "\(dataDir)", "pid": "\(getpid())"])
+        let running = Task { try await agent.run() }
+        Task {
+            await signals.wait()
+            running.cancel()
+        }
+        let result = await running.result
+        log.info("shutting down")
+        await agent.stop()
+        try result.get()
+        log.info("shutdown complete")
+        ProcessEnd.now(0)
+    }
+}

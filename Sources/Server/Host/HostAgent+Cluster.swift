@@ -1,0 +1,164 @@
+internal import Client
+internal import Engines
+internal import FlotillaPlacement
+internal import FlotillaServer
+internal import Keyspace
+internal import Logging
+
+/// A host's connection to its cluster.
+struct ClusterContact {
+    var controller: ControllerClient?
+    /// The controller has responded to the latest report.
+    var isCurrent: Bool = false
+    /// When the registry last changed.
+    var changedAt: UInt64 = 0
+    /// Hosts that have called before `init`.
+    var callers: Set<String> = []
+    /// These keep messages from being logged repeatedly.
+    var refusedBy: Set<String> = []
+    var hasLoggedWait: Bool = false
+}
+
+/// Finds the cluster, and reports to its controller.
+extension HostAgent {
+    private static let reportInterval: Duration = .milliseconds(1_500)
+    /// For a few seconds after a change, because the next step of a placement follows soon.
+    private static let busyInterval: Duration = .milliseconds(200)
+    private static let busyTime: UInt64 = 3_000
+    private static let peersAskedMax: Int = 8
+
+    func identify(to caller: String? = nil) -> HostIdentity {
+        if let caller, registry == nil, contact.callers.count < HostRegistry.hostsMax, Address(toCall: caller) != nil {
+            contact.callers.insert(caller)
+        }
+        return HostIdentity(
+            id: id, address: options.address, zone: options.zone, processID: processID, join: options.join,
+            callers: contact.callers.sorted(), registry: registry)
+    }
+
+    func initialize(_ request: InitRequest) async throws {
+        try await join(ClusterInitializer(own: identify(), options: options, peers: peers).run(request))
+    }
+
+    /// Durably makes the host part of a cluster.
+    func join(_ cluster: HostRegistry) throws {
+        if let registry {
+            guard registry.id == cluster.id else { throw ClusterInitializer.alreadyInitialized(options.address) }
+            return
+        }
+        directory.contents.registry = cluster
+        do { try directory.save() } catch {
+            directory.contents.registry = nil
+            throw KvError(.failedPrecondition, "\(options.address) cannot save its state: \(error)")
+        }
+        log.info("joined the cluster as host \(id)")
+        follow(cluster)
+        reportWakeup.signal()
+    }
+
+    /// Refuses a copied directory, and one of another cluster. Without a response, the host starts from its own state.
+    func checkDirectory() async throws {
+        async let responses = askPeers(options.join + [options.address])
+        if registry != nil { try await report(isStarting: true) }
+        let others = await responses
+        if others.contains(where: { $0.address == options.address }) {
+            throw ServeError("another host already runs at \(options.address); choose another address", exitCode: 69)
+        }
+        guard let registry, let foreign = others.first(where: { $0.registry != nil }),
+            !others.contains(where: { $0.registry?.id == registry.id })
+        else { return }
+        throw ServeError(
+            "\(directory.path) belongs to another cluster than \(foreign.address); correct --join, or give an empty "
+                + "--data-dir", exitCode: 64)
+    }
+
+    func keepContact() async throws {
+        while !Task.isCancelled {
+            if registry != nil { try await report(isStarting: false) }
+            if !contact.isCurrent { try await fetchRegistry() }
+            let isBusy = !contact.isCurrent || monotonicTime() < contact.changedAt + Self.busyTime
+            await reportWakeup.wait(upTo: isBusy ? Self.busyInterval : Self.reportInterval)
+        }
+    }
+
+    private func report(isStarting: Bool) async throws {
+        guard let registry else { return }
+        if contact.controller?.endpoints != registry.controllers {
+            contact.controller = ControllerClient(
+                endpoints: registry.controllers, deadline: .seconds(1), security: options.gateway.clientSecurity)
+        }
+        let response: ReportResponse?
+        do { response = try await contact.controller?.report(makeReport(registry, isStarting: isStarting)) } catch {
+            if exchange(&contact.isCurrent, with: false), !Task.isCancelled {
+                log.warning("cannot report to the controller: \(error.message)")
+            }
+            return
+        }
+        if let rejection = response?.rejection { throw Self.rejected(rejection) }
+        contact.isCurrent = true
+        if let newer = response?.registry { follow(newer) }
+    }
+
+    private static func rejected(_ reason: String) -> ServeError {
+        ServeError("the cluster refuses this host: \(reason)", exitCode: 64)
+    }
+
+    private func makeReport(_ registry: HostRegistry, isStarting: Bool) -> HostReport {
+        var report = HostReport(id: id, address: options.address, zone: options.zone)
+        (report.registryID, report.revision) = (registry.id, registry.revision)
+        (report.starts, report.isStarting) = (directory.savedStarts, isStarting)
+        report.freeBytes = diskFreeBytes(directory.path) ?? .max
+        report.replicas = replicas.mapValues(\.report)
+        // An assigned directory that the supervisor has not examined yet must not look deleted.
+        for replica in registry.replicas(on: id)
+        where report.replicas[replica.name] == nil && fileExists("\(directory.replicasPath)/\(replica.name)") {
+            report.replicas[replica.name] = HostReport.Replica(.stopped, engine: "")
+        }
+        let host = Address(options.address)?.host ?? ""
+        let gateway = options.gateway
+        report.redisAddress = "\(gateway.respAdvertised ?? Address(host: host, port: gateway.respPort ?? 0))"
+        report.httpAddress = "\(Address(host: host, port: gateway.httpPort ?? 0))"
+        report.seed = registry.revision == 0 ? registry : nil
+        return report
+    }
+
+    /// Gets the registry from other hosts: before the first report, and if the controller has moved.
+    private func fetchRegistry() async throws {
+        let known = options.join + contact.callers + (registry?.hosts.map(\.address) ?? [])
+        let found = await askPeers(known.filter { $0 != options.address }).compactMap(\.registry)
+        if let registry {
+            if let newer = found.first(where: { $0.id == registry.id && $0.revision > registry.revision }) {
+                follow(newer)
+            }
+        } else if let cluster = found.max(by: { $0.revision < $1.revision }) {
+            guard found.allSatisfy({ $0.id == cluster.id }) else {
+                throw ServeError("--join names hosts of different clusters; correct it", exitCode: 64)
+            }
+            // Checked before the directory is bound to this address.
+            var trial = cluster
+            if let rejection = trial.admit(makeReport(cluster, isStarting: false)) { throw Self.rejected(rejection) }
+            try join(cluster)
+        } else if !exchange(&contact.hasLoggedWait, with: true) {
+            log.info(
+                "waiting for the hosts in --join; for a new cluster, run `flotilla init --endpoints \(options.address)`"
+            )
+        }
+    }
+
+    private func askPeers(_ addresses: [String]) async -> [HostIdentity] {
+        await Set(addresses).shuffled().prefix(Self.peersAskedMax).concurrentMap { await self.ask($0) }.compactMap(
+            \.self)
+    }
+
+    private func ask(_ address: String) async -> HostIdentity? {
+        do {
+            let request = IdentifyRequest(caller: options.address)
+            return try await peers.send(HostRPC.identify, request, to: address, timeout: .seconds(1))
+        } catch {
+            if error.code != .unavailable, contact.refusedBy.insert(address).inserted {
+                log.warning("\(error.message)")
+            }
+            return nil
+        }
+    }
+}

@@ -1,0 +1,149 @@
+internal import Client
+internal import Engines
+package import FlotillaPlacement
+package import FlotillaServer
+internal import Keyspace
+package import Logging
+
+/// The supervisor behind `flotilla start`. It runs the replicas that its copy of the registry assigns to the host.
+package actor HostAgent {
+    private static let supervisionInterval: Duration = .seconds(1)
+
+    let options: HostOptions
+    let log: Logger
+    let peers: StatusClient
+    let processID: String = randomID()
+    /// End the pauses of the two loops.
+    let supervisionWakeup: Wakeup = Wakeup()
+    let reportWakeup: Wakeup = Wakeup()
+    var directory: HostDirectory
+    var contact: ClusterContact = ClusterContact()
+    private(set) var replicas: [String: ReplicaProcess] = [:]
+    private var deleting: Set<String> = []
+    private var saveProblem: String?
+    package private(set) var gateway: Gateway?
+
+    package var id: HostID { directory.contents.id }
+    package var registry: HostRegistry? { directory.contents.registry }
+
+    package init(_ options: HostOptions, log: Logger) throws {
+        (self.options, self.log) = (options, log)
+        peers = StatusClient(security: options.gateway.clientSecurity)
+        directory = try HostDirectory(options)
+    }
+
+    /// Starts listening. Throws if the cluster rejects the directory.
+    package func start() async throws {
+        try await checkDirectory()
+        directory.contents.starts += 1
+        // A host with a full disk must still start its replicas.
+        if registry == nil { try directory.save() }
+        gateway = try await Gateway(options.gateway, services: [HostService(agent: self)], log: log)
+        if let registry {
+            follow(registry)
+        } else if options.initializesItself {
+            var request = InitRequest()
+            request.replicas = 1
+            try await initialize(request)
+        }
+    }
+
+    /// Returns when the task is cancelled, and throws if the cluster rejects the host. Call `stop` afterwards.
+    package func run() async throws {
+        try await withThrowingTaskGroup { tasks in
+            tasks.addTask { await self.supervise() }
+            tasks.addTask { try await self.keepContact() }
+            defer { tasks.cancelAll() }
+            try await tasks.next()
+        }
+    }
+
+    /// The gateway drains first, because its requests may need the local replicas.
+    package func stop() async {
+        await gateway?.stop()
+        let deadline = monotonicTime() + 2 * ReplicaProcess.stopTimeout
+        while replicas.values.contains(where: \.isRunning), monotonicTime() < deadline {
+            for replica in replicas.values { replica.stop() }
+            await supervisionWakeup.wait(upTo: Self.supervisionInterval)
+        }
+    }
+
+    func redirect() async -> KvError { await gateway?.redirect() ?? KvError(.unavailable, "the host is starting") }
+
+    func follow(_ registry: HostRegistry) {
+        directory.contents.registry = registry
+        contact.changedAt = monotonicTime()
+        save()
+        supervisionWakeup.signal()
+        guard !registry.clusterID.isEmpty else { return }
+        gateway?.follow(
+            Gateway.Cluster(
+                id: registry.clusterID, controllers: registry.controllers,
+                gateways: registry.hosts.filter { $0.state != .removed || !registry.replicas(on: $0.id).isEmpty }.map(
+                    \.address),
+                localReplicas: registry.replicas(on: id).filter { $0.state == .member }.map(\.address),
+                respProxy: registry.settings.redisMode == .proxy,
+                respStandalone: registry.settings.redisMode == .standalone))
+    }
+
+    private func save() {
+        do {
+            try directory.save()
+            saveProblem = nil
+        } catch {
+            if exchange(&saveProblem, with: "\(error)") == nil { log.error("cannot save the host's state: \(error)") }
+        }
+    }
+
+    // MARK: - Replicas
+
+    private func supervise() async {
+        while !Task.isCancelled {
+            let before = replicas.mapValues(\.report)
+            if let registry { reconcile(registry) }
+            if replicas.mapValues(\.report) != before { reportWakeup.signal() }
+            await supervisionWakeup.wait(upTo: Self.supervisionInterval)
+        }
+    }
+
+    private func reconcile(_ registry: HostRegistry) {
+        let assigned = registry.replicas(on: id)
+        for replica in assigned where replicas[replica.name] == nil {
+            let process = ReplicaProcess(replica.name, in: directory, wakeup: supervisionWakeup, log: log)
+            if replica.state.runs || fileExists(process.path) { replicas[replica.name] = process }
+        }
+        for (name, process) in replicas where !deleting.contains(name) {
+            let replica = assigned.first { $0.name == name }
+            if !directory.contents.created.contains(name), process.hasDirectory {
+                directory.contents.created.insert(name)
+            }
+            let isDeletable = process.reconcile(
+                replica.map { ReplicaArguments(options: options, registry: registry, replica: $0) },
+                hadDirectory: directory.contents.created.contains(name),
+                mayRestart: contact.isCurrent && replica.map { registry[group: $0.gid]?.restarting == $0.id } == true)
+            if isDeletable {
+                delete(name, at: process.path)
+            } else if replica == nil, !process.isRunning {
+                replicas[name] = nil
+                log.warning("the cluster no longer uses \(process.path); delete it if you do not need its data")
+            }
+        }
+        save()
+    }
+
+    private func delete(_ name: String, at path: String) {
+        deleting.insert(name)
+        Task {
+            try? await offload {
+                let conversion = EngineConversion(path)
+                for tree in [conversion.copy, conversion.old, path] { removeTree(tree, itself: true) }
+            }
+            deleting.remove(name)
+            guard !fileExists(path) else { return }
+            log.info("deleted replica \(name)")
+            replicas[name] = nil
+            directory.contents.created.remove(name)
+            reportWakeup.signal()
+        }
+    }
+}

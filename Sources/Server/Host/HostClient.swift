@@ -1,0 +1,67 @@
+package import Client
+package import FlotillaPlacement
+
+struct IdentifyRequest: Codable, Sendable {
+    /// The caller's address, so that `init` also finds hosts that are in no `--join` list.
+    var caller: String?
+}
+
+struct HostIdentity: Codable, Sendable {
+    let id: HostID
+    let address: String
+    let zone: String
+    /// Differs between two processes on copies of one directory.
+    let processID: String
+    let join: [String]
+    let callers: [String]
+    let registry: HostRegistry?
+}
+
+/// The options of `flotilla init`. An absent one takes its default.
+package struct InitRequest: Codable, Sendable {
+    /// Becomes `HostRegistry.id`, so that a retry recognizes its own cluster.
+    package var id: String = randomID()
+    package var replicas: Int?
+    package var replaceAfterSeconds: Int?
+    package var shards: Int?
+    package var redisMode: HostRegistry.RedisMode?
+    /// The controller nodes of an existing cluster.
+    package var adopt: [String]?
+
+    package init() {}
+
+    package func settings(over base: HostRegistry.Settings = HostRegistry.Settings()) -> HostRegistry.Settings {
+        var settings = base
+        settings.replicas = replicas ?? base.replicas
+        settings.replaceAfterSeconds = replaceAfterSeconds ?? base.replaceAfterSeconds
+        settings.shards = shards ?? base.shards
+        settings.redisMode = redisMode ?? base.redisMode
+        return settings
+    }
+}
+
+/// The methods that every host serves.
+enum HostRPC {
+    static let initialize: HostsRPC<InitRequest, NoContent> = HostsRPC("Initialize")
+    static let identify: HostsRPC<IdentifyRequest, HostIdentity> = HostsRPC("Identify")
+    static let claim: HostsRPC<HostRegistry, NoContent> = HostsRPC("Claim")
+}
+
+extension StatusClient {
+    func send<Request, Response>(
+        _ rpc: HostsRPC<Request, Response>, _ request: Request, to address: String, timeout: Duration = .seconds(2)
+    ) async throws(ClientError) -> Response {
+        try await call(address, timeout: timeout) { try await rpc.call(request, on: $0, options: $1) }
+    }
+
+    /// Throws `unavailable` while hosts are missing. The same request may be repeated.
+    package func initialize(_ request: InitRequest, at address: String, timeout: Duration) async throws(ClientError) {
+        _ = try await send(HostRPC.initialize, request, to: address, timeout: timeout)
+    }
+}
+
+extension ControllerClient {
+    func report(_ report: HostReport) async throws(ClientError) -> ReportResponse {
+        try await callLeader { try await ControllerRPC.report.call(report, on: $0, options: $1) }
+    }
+}

@@ -1,0 +1,88 @@
+internal import Engines
+internal import FlotillaPlacement
+internal import FlotillaServer
+internal import FoundationEssentials
+internal import Glibc
+
+/// A host's data directory: the file `HOST`, and one node directory for each replica in `replicas/`.
+struct HostDirectory {
+    struct Contents: Codable, Equatable {
+        var format: Int = HostDirectory.format
+        let id: HostID
+        var address: String
+        /// For new replicas.
+        var engine: EngineKind
+        var starts: UInt64 = 0
+        /// The replicas whose directories have existed. None of them may start empty again.
+        var created: Set<String> = []
+        /// `nil` until the host belongs to a cluster.
+        var registry: HostRegistry?
+    }
+
+    private static let format: Int = 1
+    private static let fileBytesMax: Int = 16 << 20
+
+    let path: String
+    var contents: Contents
+    private var saved: Contents?
+    private let lock: DirectoryLock
+
+    var replicasPath: String { "\(path)/replicas" }
+    /// Reporting a count that is not durable would make the directory look outdated after a crash.
+    var savedStarts: UInt64 { saved?.starts ?? 0 }
+
+    /// Locks the directory, and refuses one that belongs to something else. It writes no file.
+    init(_ options: HostOptions) throws {
+        path = options.gateway.directory
+        try makeDirectories(path)
+        lock = try DirectoryLock.making(path)
+        saved = try Self.read(path)
+        contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .rocksdb)
+        guard contents.address == options.address || contents.registry == nil else {
+            throw ServeError(
+                "\(path) belongs to the host \(contents.address), not \(options.address); start it at that address, "
+                    + "or give a new host an empty --data-dir", exitCode: 64)
+        }
+        contents.address = options.address
+        guard let engine = options.engine else { return }
+        guard engine == contents.engine || options.converts || contents.created.isEmpty else {
+            throw ServeError(
+                "\(path) uses \(contents.engine); add --convert to change it to \(engine), or omit --engine",
+                exitCode: 64)
+        }
+        contents.engine = engine
+    }
+
+    private static func read(_ path: String) throws -> Contents? {
+        let file = "\(path)/HOST"
+        guard fileExists(file) else {
+            guard let other = directoryEntries(path)?.first(where: { !["HOST.new", "lost+found"].contains($0) }) else {
+                return nil
+            }
+            throw ServeError("\(path) holds \(other) but no HOST file; give an empty --data-dir", exitCode: 64)
+        }
+        struct Header: Decodable { let format: Int }
+        let data = Data(try readFile(file, limit: fileBytesMax))
+        if let found = (try? JSONDecoder().decode(Header.self, from: data))?.format, found > format {
+            throw ServeError("\(file) has format \(found), but this build supports \(format); use the newer release")
+        }
+        guard let contents = try? JSONDecoder().decode(Contents.self, from: data) else {
+            throw ServeError("\(file) is damaged; move \(path) aside and start on an empty directory to rejoin")
+        }
+        return contents
+    }
+
+    /// Durably replaces the file if the contents have changed.
+    mutating func save() throws {
+        guard contents != saved else { return }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        try writeFile("\(path)/HOST.new", Array(try encoder.encode(contents)) + [10], sync: true)
+        guard rename("\(path)/HOST.new", "\(path)/HOST") == 0 else { throw ioError("renaming \(path)/HOST.new") }
+        try syncDirectory(path)
+        saved = contents
+    }
+}
+
+/// 16 hexadecimal digits.
+func randomID() -> String { String(UInt64.random(in: 1 << 60 ... .max), radix: 16) }

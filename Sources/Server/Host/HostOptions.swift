@@ -1,0 +1,27 @@
+package import Engines
+package import FlotillaServer
+
+/// The configuration of `flotilla start`.
+package struct HostOptions: Sendable {
+    /// The addresses, the data directory and the certificates.
+    package var gateway: ServeOptions
+    package var join: [String] = []
+    package var zone: String = ""
+    /// `nil` keeps the engine of the directory.
+    package var engine: EngineKind?
+    package var converts: Bool = false
+    /// The host creates a cluster of its own, without `init`.
+    package var initializesItself: Bool = false
+    /// Totals for the host, in MiB.
+    package var cacheSize: Int?
+    package var memoryBudget: Int?
+    /// Flags for all replicas, for those of shard groups, for those on `engine`, and for those that serve Redis clients.
+    package var nodeFlags: [String] = []
+    package var groupFlags: [String] = []
+    package var engineFlags: [String] = []
+    package var redisFlags: [String] = []
+
+    package init(gateway: ServeOptions) { self.gateway = gateway }
+
+    var address: String { gateway.address }
+}

@@ -1,0 +1,21 @@
+internal import GRPCCore
+
+/// The Hosts service on a host's address.
+struct HostService: RegistrableRPCService {
+    let agent: HostAgent
+
+    func registerMethods(with router: inout RPCRouter<some ServerTransport>) {
+        HostRPC.identify.serve(with: &router) { await agent.identify(to: $0.caller) }
+        HostRPC.claim.serve(with: &router) {
+            try await agent.join($0)
+            return NoContent()
+        }
+        HostRPC.initialize.serve(with: &router) {
+            try await agent.initialize($0)
+            return NoContent()
+        }
+        ControllerRPC.list.serve(with: &router) { _ in throw await agent.redirect() }
+        ControllerRPC.change.serve(with: &router) { _ in throw await agent.redirect() }
+        ControllerRPC.report.serve(with: &router) { _ in throw await agent.redirect() }
+    }
+}

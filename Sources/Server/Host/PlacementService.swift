@@ -1,0 +1,220 @@
+internal import Client
+internal import FlotillaPlacement
+package import FlotillaServer
+internal import FlotillaSharding
+internal import FoundationEssentials
+package import GRPCCore
+internal import Keyspace
+internal import Logging
+internal import Synchronization
+
+/// Runs the planner on the controller's leader, and serves the controller's part of the Hosts service.
+package final class PlacementService: ControllerExtension, RegistrableRPCService {
+    private static let busyInterval: Duration = .milliseconds(200)
+    private static let idleInterval: Duration = .seconds(3)
+    /// Rounds slow down if the registry has not changed for this many milliseconds.
+    private static let busyTime: UInt64 = 10_000
+
+    private struct State {
+        var term: UInt64?
+        var planner: ReplicaPlanner = ReplicaPlanner(now: 0)
+        var registry: HostRegistry?
+        var changedAt: UInt64 = 0
+        /// `nil` until a round has seen the latest change by an operator or a host.
+        var activities: [HostOverview.Activity]?
+        var requesting: [GroupID: ReplicaPlan.Action] = [:]
+        /// Why a group has refused the latest request.
+        var refusals: [GroupID: String] = [:]
+    }
+
+    private let controller: ControllerHandle
+    private let nodes: StatusClient
+    private let state: Mutex<State> = Mutex(State())
+    private let wakeup: Wakeup = Wakeup()
+
+    package init(_ controller: ControllerHandle) {
+        self.controller = controller
+        nodes = StatusClient(security: controller.options.clientSecurity)
+    }
+
+    package var services: [any RegistrableRPCService] { [self] }
+
+    package var hostsByAddress: [String: String]? {
+        guard let registry = state.withLock({ $0.registry }) else { return [:] }
+        if registry.isPaused { return nil }
+        return registry.groups.flatMap(\.replicas).reduce(into: [:]) { $0[$1.address] = $1.host }
+    }
+
+    package var gateways: [String] {
+        state.withLock { state in
+            (state.registry?.hosts ?? []).compactMap { state.planner.report(of: $0.id, now: monotonicTime())?.address }
+        }
+    }
+
+    package func registerMethods(with router: inout RPCRouter<some ServerTransport>) {
+        ControllerRPC.list.serve(with: &router) { _ in try await self.list() }
+        ControllerRPC.change.serve(with: &router) { try await self.apply($0) }
+        ControllerRPC.report.serve(with: &router) { try await self.receive($0) }
+    }
+
+    // MARK: - Storage
+
+    private func checkLeadership() throws {
+        let term = try controller.leaderTerm()
+        state.withLock { state in
+            let now = monotonicTime()
+            if state.term != term { state = State(term: term, planner: ReplicaPlanner(now: now), changedAt: now) }
+        }
+    }
+
+    private func read() async throws -> (registry: HostRegistry?, map: ShardMap) {
+        try checkLeadership()
+        let (record, held) = try await controller.read()
+        guard let record else { return (nil, held.map) }
+        if let cached = state.withLock({ $0.registry }), cached.revision == record.revision {
+            return (cached, held.map)
+        }
+        let registry = try JSONDecoder().decode(HostRegistry.self, from: Data(record.document))
+        state.withLock { $0.registry = registry }
+        return (registry, held.map)
+    }
+
+    @discardableResult
+    private func store(_ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [])
+        async throws -> HostRegistry
+    {
+        var registry = changed
+        registry.revision += 1
+        let record = HostsRecord(revision: registry.revision, document: Array(try JSONEncoder().encode(registry)))
+        try await controller.store(record, joining: joining, leaving: leaving)
+        state.withLock { ($0.registry, $0.changedAt) = (registry, monotonicTime()) }
+        return registry
+    }
+
+    private func replan() {
+        state.withLock { $0.activities = nil }
+        wakeup.signal()
+    }
+
+    // MARK: - Requests
+
+    private func list() async throws -> HostListing? {
+        guard case (let registry?, let map) = try await read() else { return nil }
+        let (planner, activities) = state.withLock { ($0.planner, $0.activities) }
+        let pending = HostOverview.Activity(subject: "cluster", text: "checking the replicas", waiting: false)
+        return HostListing(
+            registry: registry,
+            overview: planner.overview(registry, map: map, activities: activities ?? [pending], now: monotonicTime()))
+    }
+
+    private func apply(_ change: HostChange) async throws -> HostRegistry {
+        guard let stored = try await read().registry else { throw KvError(.failedPrecondition, HostListing.absence) }
+        var registry = stored
+        try registry.apply(change)
+        guard registry != stored else { return stored }
+        defer { replan() }
+        return try await store(registry)
+    }
+
+    private func receive(_ report: HostReport) async throws -> ReportResponse {
+        try checkLeadership()
+        var known = state.withLock { $0.registry }
+        if known?.revision != report.revision || report.isStarting { known = try await readOrSeed(report.seed) }
+        guard let stored = known, stored.id == report.registryID else {
+            throw KvError(.failedPrecondition, "the controller at \(controller.options.address) has other hosts")
+        }
+        var registry = stored
+        if let rejection = registry.admit(report) { return ReportResponse(rejection: rejection) }
+        let hasNews = state.withLock { $0.planner.record(report, now: monotonicTime()) }
+        if registry != stored {
+            registry = try await store(registry)
+            replan()
+        } else if hasNews {
+            wakeup.signal()
+        }
+        return ReportResponse(registry: registry.revision == report.revision ? nil : registry)
+    }
+
+    private func readOrSeed(_ seed: HostRegistry?) async throws -> HostRegistry? {
+        let (stored, map) = try await read()
+        guard stored == nil, var seed, seed.adoptsNodes || seed.controllers == controller.members else { return stored }
+        if let problem = seed.settings.problem { throw KvError(.invalidArgument, problem) }
+        // A backup may come from an earlier release. An adopted cluster is finalized by its operator.
+        if !seed.adoptsNodes { try await controller.activateManagedHosts() }
+        seed.bind(to: map)
+        return try await store(seed)
+    }
+
+    // MARK: - Planning
+
+    package func run() async {
+        while !Task.isCancelled {
+            var isBusy = false
+            do { isBusy = try await runRound() } catch {
+                controller.log.debug("placement: \(error)")
+                isBusy = (error as? KvError)?.code == .busy
+            }
+            await wakeup.wait(upTo: isBusy ? Self.busyInterval : Self.idleInterval)
+        }
+    }
+
+    /// Returns whether the next round should follow soon.
+    private func runRound() async throws -> Bool {
+        guard case (let registry?, let map) = try await read() else { return false }
+        let addresses = state.withLock { $0.planner.addresses(in: registry) }
+        nodes.keepOnly(addresses)
+        let statuses = await addresses.concurrentMap { [controller] in await controller.status(of: $0) }.compactMap(
+            \.self)
+        let plan = state.withLock { state in
+            let plan = state.planner.plan(registry, map: map, statuses: statuses, now: monotonicTime())
+            state.refusals = state.refusals.filter { gid, _ in plan.actions.contains { $0.gid == gid } }
+            let refusals = state.refusals.sorted { $0.key < $1.key }.map {
+                HostOverview.Activity(subject: registry[group: $0]?.name ?? "", text: "retrying: \($1)", waiting: false)
+            }
+            if state.registry?.revision == registry.revision { state.activities = plan.activities + refusals }
+            return plan
+        }
+        for action in plan.actions { perform(action) }
+        if plan.registry != registry || !plan.leaving.isEmpty { try await commit(plan, over: registry) }
+        return plan.activities.contains { !$0.waiting }
+            && state.withLock { monotonicTime() < $0.changedAt + Self.busyTime }
+    }
+
+    private func commit(_ plan: ReplicaPlan, over old: HostRegistry) async throws {
+        var registry = plan.registry
+        do {
+            try await store(registry, joining: plan.joining, leaving: plan.leaving)
+        } catch let error as KvError where error.code == .failedPrecondition {
+            // A refused change of the shard map must not block healing.
+            state.withLock { $0.activities?.append(.init(subject: "cluster", text: error.message, waiting: true)) }
+            for gid in plan.joining.keys { registry[group: gid]?.isJoined = false }
+            if registry != old { try await store(registry) }
+        }
+        for replica in registry.groups.flatMap(\.replicas)
+        where old[group: replica.gid]?[replica: replica.id]?.state != replica.state {
+            controller.log.info("placement: replica \(replica.name) at \(replica.address) is \(replica.state)")
+        }
+    }
+
+    /// Adding a member returns only when it has caught up, so requests run beside the rounds.
+    private func perform(_ action: ReplicaPlan.Action) {
+        guard state.withLock({ $0.requesting.updateValue(action, forKey: action.gid) != action }) else { return }
+        Task {
+            var refusal: String?
+            do throws(ClientError) {
+                switch action.kind {
+                case .add(let id, let address):
+                    _ = try await nodes.change(.add(id: id, address: address), of: action.gid, at: action.leader)
+                case .remove(let id): _ = try await nodes.change(.remove(id: id), of: action.gid, at: action.leader)
+                case .transferLeadership(let id):
+                    _ = try await nodes.transferLeadership(of: action.gid, to: id, at: action.leader)
+                }
+                wakeup.signal()
+            } catch { refusal = error.message }
+            state.withLock { state in
+                guard state.requesting[action.gid] == action else { return }
+                (state.requesting[action.gid], state.refusals[action.gid]) = (nil, refusal)
+            }
+        }
+    }
+}

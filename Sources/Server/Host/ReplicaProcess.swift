@@ -1,0 +1,114 @@
+internal import Engines
+internal import FlotillaCommandSupport
+internal import FlotillaPlacement
+internal import Logging
+
+/// Performs the steps of `ReplicaSupervision` for one replica. Only its `HostAgent` uses it.
+final class ReplicaProcess {
+    private enum Job {
+        case serve, convert
+    }
+
+    /// A node that has not drained after this many milliseconds is killed.
+    static let stopTimeout: UInt64 = 15_000
+
+    let path: String
+    private let name: String
+    private let log: Logger
+    private let wakeup: Wakeup
+    private var supervision: ReplicaSupervision = ReplicaSupervision()
+    private var running: (process: SupervisedProcess, job: Job)?
+    private var stoppingSince: UInt64?
+    private var engine: EngineKind
+    private var shares: Int?
+    private var restart: HostReport.Replica.Restart?
+    /// A failed conversion is not repeated before the host restarts.
+    private var conversionProblem: String?
+    private var convertsNext: Bool = false
+
+    init(_ name: String, in directory: HostDirectory, wakeup: Wakeup, log: Logger) {
+        (self.name, self.wakeup, self.log) = (name, wakeup, log)
+        (path, engine) = ("\(directory.replicasPath)/\(name)", directory.contents.engine)
+    }
+
+    var isRunning: Bool { running?.process.child.isRunning == true }
+    var hasDirectory: Bool {
+        fileExists("\(path)/\(NodeDirectory.identityName)") || EngineConversion(path).isUnfinished
+    }
+
+    var report: HostReport.Replica {
+        let isPreparing = running.map { $0.job != .serve } == true && supervision.condition != .failed
+        var report = HostReport.Replica(isPreparing ? .preparing : supervision.condition, engine: engine.rawValue)
+        report.problem = supervision.condition == .running ? conversionProblem : supervision.problem
+        report.restart = restart
+        return report
+    }
+
+    /// - Parameter arguments: `nil` if the registry no longer lists the replica.
+    /// - Returns: whether the directory is to be deleted now.
+    func reconcile(_ arguments: ReplicaArguments?, hadDirectory: Bool, mayRestart: Bool) -> Bool {
+        collectExit()
+        let step = supervision.next(
+            arguments?.replica.state, hasDirectory: running != nil || hasDirectory, hadDirectory: hadDirectory,
+            now: monotonicTime())
+        if case .start(let bootstraps) = step, let arguments {
+            do { try start(arguments, bootstraps: bootstraps) } catch { fail("\(error)") }
+        }
+        restart = arguments.flatMap(neededRestart)
+        if step == .stop || stoppingSince != nil {
+            stop()
+        } else if mayRestart, let restart, running?.job == .serve {
+            convertsNext = restart == .convert
+            stop()
+        }
+        return step == .delete
+    }
+
+    func stop() {
+        guard let child = running?.process.child else { return }
+        if let stoppingSince {
+            if monotonicTime() >= stoppingSince + Self.stopTimeout { child.kill() }
+        } else {
+            stoppingSince = monotonicTime()
+            child.terminate()
+        }
+    }
+
+    private func neededRestart(_ arguments: ReplicaArguments) -> HostReport.Replica.Restart? {
+        if arguments.options.converts, engine != arguments.options.engine, conversionProblem == nil { return .convert }
+        // Caches take a quarter of a share, so a share that is off by half needs no restart.
+        guard let shares, 2 * arguments.shares > 3 * shares || 2 * arguments.shares <= shares else { return nil }
+        return .resize
+    }
+
+    private func start(_ arguments: ReplicaArguments, bootstraps: Bool) throws {
+        if convertsNext || EngineConversion(path).isUnfinished {
+            let target = exchange(&convertsNext, with: false) ? arguments.options.engine : nil
+            if let target { log.info("converting replica \(name) from \(engine) to \(target)") }
+            return try spawn(.convert, ["host", "convert-replica", "--", path] + (target.map { [$0.rawValue] } ?? []))
+        }
+        engine = try NodeDirectory.identity(at: path)?.engine ?? engine
+        shares = arguments.shares
+        try spawn(.serve, arguments.words(directory: path, engine: engine, bootstraps: bootstraps))
+    }
+
+    private func spawn(_ job: Job, _ words: [String]) throws {
+        running = (try SupervisedProcess(words) { [wakeup] in wakeup.signal() }, job)
+    }
+
+    private func collectExit() {
+        guard let (process, job) = running, let code = process.child.exitCode else { return }
+        let wasStopping = stoppingSince != nil
+        (running, stoppingSince) = (nil, nil)
+        let isPermanent = code == SupervisedProcess.storageFailure
+        if code == 0 || (wasStopping && !isPermanent) { return supervision.stopped() }
+        let reason = process.readFailure()
+        if job == .convert { conversionProblem = "the conversion failed: \(reason)" }
+        fail(reason, isPermanent: isPermanent)
+    }
+
+    private func fail(_ reason: String, isPermanent: Bool = false) {
+        log.error("replica \(name) failed: \(reason)")
+        supervision.failed(reason, isPermanent: isPermanent, now: monotonicTime())
+    }
+}
