@@ -100,7 +100,9 @@ extension World {
     /// One clock of a group at a time is wrong: by hours or a year, ahead or back. Where it is the group's only one it
     /// is never ahead of an earlier time by so much that closed sessions are forgotten at once (`closedLifetime`).
     private mutating func moveClock(_ node: Int) {
-        let isOnlyOne = groups[nodes[node].group].founders == 1
+        // A managed group has too few voters to outvote a clock until it is in the shard map.
+        if isManaged, expectedGroups.count == 1 || !expectedGroups.contains(nodes[node].group) { return }
+        let isOnlyOne = groups[nodes[node].group].founders == 1 && !isManaged
         let offsets =
             isOnlyOne
             ? [0, 120_000, 60_000, -120_000, -365 * 86_400_000]

@@ -139,7 +139,9 @@ extension PlanningRound {
         }
         guard members.count > wanted, let surplus = members.max(by: { rank($0) < rank($1) }) else { return false }
         let others = group.members(except: surplus)
-        guard view.healthy(others).count >= (isLost(surplus) ? others.count / 2 + 1 : wanted) else {
+        // Unverified snapshots may stay unverified for as long as a lost voter could still contradict them.
+        let keepsQuorum = 2 * others.count { view[$0.id]?.isActive == true } > others.count
+        guard isLost(surplus) ? keepsQuorum : view.healthy(others).count >= wanted else {
             note(group.name, "the replica on \(place(of: surplus)) leaves once the others are ready")
             return true
         }
