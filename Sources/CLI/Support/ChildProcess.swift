@@ -98,7 +98,9 @@ package final class ChildProcess: Sendable {
         let variables = ProcessInfo.processInfo.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for text in words + variables { free(text) } }
         var child: pid_t = 0
-        let code = posix_spawn(&child, program, &actions, &attributes, words, variables)
+        // An upgrade may have replaced the file.
+        let path = fileExists(program) ? program : "/proc/self/exe"
+        let code = posix_spawn(&child, path, &actions, &attributes, words, variables)
         guard code == 0 else { throw ChildFailure(reason: StandardStreams.reason(code)) }
         return child
     }

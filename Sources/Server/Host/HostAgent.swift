@@ -42,9 +42,11 @@ package actor HostAgent {
         if let registry {
             follow(registry)
         } else if options.initializesItself {
-            var request = InitRequest()
-            request.replicas = 1
-            try await initialize(request)
+            var cluster = HostRegistry(id: randomID(), settings: HostRegistry.Settings())
+            cluster.settings.replicas = 1
+            cluster.hosts = [ManagedHost(id: id, address: options.address, zone: options.zone)]
+            cluster.assign(.controller, to: id, as: .initial)
+            try join(cluster)
         }
     }
 

@@ -55,6 +55,7 @@ extension PlanningRound {
     private mutating func explainWait(for replica: ManagedReplica, of group: ManagedGroup) {
         let subject = "the replica on \(place(of: replica))"
         guard let missing = missingTime(of: replica) else { return note(group.name, "\(subject) is not ready") }
+        if report(of: replica)?.condition == .failed { return note(group.name, "\(subject) has failed") }
         let outlook =
             isMassOutage
             ? "healing is paused because \(outage.down) of \(outage.total) hosts are down; start them, or run "

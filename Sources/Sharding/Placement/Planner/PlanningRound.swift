@@ -99,7 +99,9 @@ struct PlanningRound {
 
     func isLost(_ replica: ManagedReplica) -> Bool {
         guard let missing = missingTime(of: replica) else { return false }
-        if report(of: replica)?.condition == .failed || host(of: replica).map(isGone) == true { return true }
+        if host(of: replica).map(isGone) == true { return true }
+        // The processes of a killed host may hold their directories for a few seconds.
+        if report(of: replica)?.condition == .failed, missing >= 2 * planner.timing.hostTimeout { return true }
         return missing >= replaceAfter && !isMassOutage
     }
 
