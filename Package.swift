@@ -489,7 +489,7 @@ if !coreOnly {
         .target(
             name: "FlotillaCommands",
             dependencies: [
-                "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement",
+                "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
                 "FlotillaDataModel",
                 "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",

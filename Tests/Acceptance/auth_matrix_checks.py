@@ -26,6 +26,9 @@ ANYONE = USER | {"anonymous", "stranger"}
 KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
 
 # All other RPCs are for nodes.
+HOST_RPCS = {"List": MONITOR, "Change": ADMIN, "Initialize": ADMIN}
+# Only a host serves these. gateway_checks.py calls them.
+HOST_ONLY = {"Initialize", "Identify", "Claim", "InspectBackup"}
 RPCS = [
     (USER, "Session Call WhoAmI Query Cluster"),
     (MONITOR, "Node Members GetCompaction"),
@@ -183,7 +186,11 @@ def results(cluster, identity):
         service = re.search(r"^service (\w+)", path.read_text(), re.M)[1]
         for method in re.findall(r"^ +rpc (\w+)", path.read_text(), re.M):
             allowed = next((who for who, names in RPCS if method in names.split()), NODE)
-            target = controller if service == "Controller" else node
+            if service == "Hosts":
+                if method in HOST_ONLY:
+                    continue
+                allowed = HOST_RPCS.get(method, NODE)
+            target = controller if service in ("Controller", "Hosts") else node
             yield method, allowed, cluster.call(identity, target, f"{service}/{method}")[0]
     # The malformed request ends a stream that was allowed.
     for allowed, method in [

@@ -30,6 +30,7 @@ import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
 import forwarding_checks  # noqa: F401
 import full_disk_checks  # noqa: F401
+import gateway_checks  # noqa: F401
 import grpc_standard_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import health_checks  # noqa: F401

@@ -11,6 +11,7 @@ from pathlib import Path
 import yaml
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, Unsupported, free_base, free_ports, own_mounts, require, wait_for
+from managed_cluster import ManagedCluster
 
 DEPLOY = Path(ROOT, "deploy")
 PROMTOOL = shutil.which("promtool") or shutil.which("promtool", path=f"{ROOT}/.build-tools/bin")
@@ -93,10 +94,23 @@ def package_manifests_and_examples_configure_valid_nodes(engine):
             run(PROGRAM, *arguments, "--check-config", env=environment, cwd=path)
 
 
+def host_metrics(engine):
+    with ManagedCluster(engine, hosts=1) as cluster:
+        cluster.init("--replicas", "1")
+        cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", f"{cluster.path}/backups")
+
+        def complete_page():
+            page = run("curl", "-fsS", "--noproxy", "*", f"http://127.0.0.1:{cluster.hosts[0].http_port}/metrics")
+            return "flotilla_backup_" in page and "flotilla_hosts" in page and page
+
+        return wait_for("the host's metrics", complete_page, 30)
+
+
 @check(["rocksdb"])
 def package_metrics_alerts_and_panels_pass_promtool(engine):
     if not PROMTOOL:
         raise Unsupported("promtool isn't installed")
+    host_page = host_metrics(engine)
     with Cluster(engine, replicas=2, controllers=1, shards=2, resp=True, secure=True) as cluster:
         ports = free_ports(len(cluster.nodes))
         for node, port in zip(cluster.nodes, ports, strict=True):
@@ -121,7 +135,7 @@ def package_metrics_alerts_and_panels_pass_promtool(engine):
         named = {name for file in files for name in re.findall(r"\b(?:flotilla|process)_\w+", file.read_text())}
 
         def complete_pages():
-            pages = [
+            pages = [host_page] + [
                 run(
                     "curl",
                     "-fsS",

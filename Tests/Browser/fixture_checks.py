@@ -22,7 +22,7 @@ import traceback
 from cdp import Browser, BrowserError, DESKTOP, PHONE
 from fixture_server import PAGES, Fixture
 
-NAMES = ["overview", "topology", "shards", "moves", "events", "keys"]
+NAMES = ["overview", "hosts", "topology", "shards", "moves", "events", "keys"]
 MOST_NODES = 5000
 MOST_SCRIPT_SECONDS = 1.0
 MOST_BYTES = 300 * 1024
@@ -154,6 +154,15 @@ def large_cluster_is_bounded(browser):
         kept = browser.kept_nodes()
         figure(f"after a walk over all pages: {kept} nodes kept")
         expect(kept < MOST_NODES, f"{kept} nodes are kept after a walk over all pages")
+
+
+@check
+def hosts_page_shows_waits_as_text(browser):
+    with Fixture(ticking=False) as fixture:
+        open_page(browser, fixture.url, "hosts")
+        for wanted in ["<b>east</b>", "draining", "member, leader", "group 100 (waiting): no spare host"]:
+            has(browser, "#panel", wanted)
+        clean(browser)
 
 
 @check

@@ -264,6 +264,12 @@ class Cluster:
             return self.topology()
         if path == "/api/metrics":
             return self.metrics()
+        if path == "/api/hosts":
+            replica = {"groupId": 100, "id": 0, "address": "db1:5004", "state": "member", "leader": True, "engine": "lmdb"}
+            host = {"id": "5f0c", "address": "db1:5000", "zone": "<b>east</b>", "status": "draining", "replicas": [replica]}
+            wait = {"subject": "group 100", "text": "no spare host", "waiting": True}
+            return {"managed": True, "overview": {"hosts": [host], "activities": [wait], "paused": False, "ready": True,
+                                                  "settings": {"replicas": 3, "replaceAfterSeconds": 600}}}
         if path == "/api/moves":
             return self.moves()
         if path == "/api/events":

@@ -8,6 +8,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not respond"
           description: Restart or replace the node.
+      - alert: FlotillaReplicaDown
+        expr: flotilla_replica_up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gets no response from {{ $labels.replica }}"
+          description: flotilla host list shows the cause.
+      - alert: FlotillaPlacementWaits
+        expr: max by (job) (flotilla_placement_waiting) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica placement cannot proceed
+          description: flotilla host list shows the reason.
       - alert: FlotillaNoLeader
         expr: flotilla_server_has_leader == 0
         for: 30s

@@ -16,14 +16,21 @@ struct HostHealth {
     func host(at address: String) -> HostOverview.Host? { overview.hosts.last { $0.address == address } }
 
     func problems(of groups: [GroupHealth]) -> [Problem] {
-        let outages = overview.hosts.filter { $0.replicas.contains(where: \.state.runs) }.compactMap(outage)
-        return outages + groups.flatMap { $0.problems.map(withManagedRemedy) }
+        var problems = overview.hosts.filter { $0.replicas.contains(where: \.state.runs) }.compactMap(outage)
+        if let text = listing.registry.backup?.problem(now: BackupSchedule.now) {
+            problems.append(Problem("backup", text, remedy: "check that every host can write to the backup target"))
+        }
+        return problems + groups.flatMap { $0.problems.map(withManagedRemedy) }
     }
 
     func warnings(of groups: [GroupHealth]) -> [Problem] {
         var warnings = overview.hosts.filter { !$0.replicas.contains(where: \.state.runs) }.compactMap(outage)
         let remedy = overview.paused ? "run `flotilla host resume`" : Self.waitRemedy
         warnings += overview.activities.filter(\.waiting).map { Problem($0.subject, $0.text, remedy: remedy) }
+        if listing.registry.backup?.isPaused == true {
+            warnings.append(
+                Problem("backup", "the schedule is paused", remedy: "run `flotilla backup schedule resume`"))
+        }
         let managed = Set(listing.registry.groups.map(\.name))
         let growth =
             overview.settings.replicas > 1

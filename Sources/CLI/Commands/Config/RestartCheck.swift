@@ -16,6 +16,12 @@ struct RestartCheck: Sendable {
         (self.serve, passwordFile) = (serve, resp?.respPasswordFile)
     }
 
+    init(_ host: StartCommand) throws {
+        var node = try host.asGroupNode()
+        node.serve.file = host.file
+        self.init(node.serve, node.resp)
+    }
+
     /// `nil` if the files are valid.
     func problem() -> String? {
         do { try reconfigured().readFiles() } catch { return Flotilla.message(for: error) }
@@ -32,6 +38,7 @@ struct RestartCheck: Sendable {
         return switch try Flotilla.parseAsRoot(config.arguments) {
         case let group as GroupVerb.Serve: RestartCheck(group.serve, group.resp)
         case let controller as ControllerVerb.Serve: RestartCheck(controller.serve)
+        case let host as StartCommand: try RestartCheck(host)
         default: self
         }
     }

@@ -14,11 +14,10 @@ struct HostHTTP: Sendable {
 
     let options: ServeOptions
     let actions: DashboardActions
-    /// The host's own copy; `nil` until it is in a cluster.
-    let registry: @Sendable () async -> HostRegistry?
+    let agent: HostAgent
 
-    /// Serves until the gateway stops.
-    func serve(on gateway: Gateway, log: Logger) async throws {
+    /// Serves from after `agent.start` until the agent stops.
+    func serve(log: Logger) async throws {
         var dashboard = DashboardOptions(
             listen: try options.validated(), controllers: [options.address], allowActions: actions.allowActions,
             hosts: actions.allowHost + [Address(options.address)?.host].compactMap { $0 })
@@ -27,20 +26,22 @@ struct HostHTTP: Sendable {
         let site = DashboardSite(dashboard, version: ServerVersion.current, log: log)
         let controller = ControllerClient(
             endpoints: [options.address], deadline: Self.controllerTimeout, security: options.clientSecurity)
-        try await gateway.serveHTTP(
+        try await agent.gateway?.serveHTTP(
             replicas: replicas, clusterMetrics: { await clusterMetrics(controller) }, refuse: DashboardSite.refusal,
             fallback: site.answer)
     }
 
     private func replicas() async -> [String: String] {
-        guard let registry = await registry(), let host = registry.hosts.last(where: { $0.address == options.address })
-        else { return [:] }
-        return registry.replicas(on: host.id).filter(\.state.runs).reduce(into: [:]) { $0[$1.name] = $1.address }
+        let assigned = await agent.registry?.replicas(on: agent.id) ?? []
+        return assigned.filter(\.state.runs).reduce(into: [:]) { $0[$1.name] = $1.address }
     }
 
     private func clusterMetrics(_ controller: ControllerClient) async -> String {
-        guard await registry() != nil else { return "" }
+        guard let registry = await agent.registry else { return "" }
         var page = MetricsText()
+        for metric in registry.backup?.metrics(now: BackupSchedule.now) ?? [] {
+            page.gauge(metric.name, metric.help, metric.value)
+        }
         guard let overview = try? await controller.hosts()?.overview else { return page.text }
         for status in [HostOverview.Host.Status.up, .down, .dead, .draining, .drained, .removing] {
             let count = overview.hosts.count { $0.status == status }

@@ -39,6 +39,7 @@ struct StartCommand: AsyncParsableCommand {
     @OptionGroup(title: "Security") var tls: ServerTLSOptions
     @Option(help: "allow and prefer also accept plaintext, and prefer connects to peers with TLS (default: require).")
     var tlsMode: ServerTLS.Mode?
+    @OptionGroup var dashboard: DashboardActions
     @OptionGroup var doors: DoorArguments
     @OptionGroup var file: ConfigOptions
 
@@ -99,6 +100,7 @@ struct StartCommand: AsyncParsableCommand {
             engine: engine ?? .rocksdb, listen: "\(bound)", httpPort: ports.http,
             memoryBudgetMebibytes: tuning.memoryBudget.map { max($0 / 2, ServeOptions.memoryBudgetRange.lowerBound) })
         try node.resp.complete(&gateway)
+        gateway.restartProblem = try RestartCheck(self).problem
         try node.serve.complete(&gateway)
         var options = HostOptions(gateway: gateway)
         (options.join, options.zone) = (commaList(join ?? ""), zone ?? "")
@@ -127,6 +129,7 @@ struct StartCommand: AsyncParsableCommand {
         let signals = StopSignals()
         let agent = try HostAgent(options, log: log)
         try await agent.start()
+        try await HostHTTP(options: options.gateway, actions: dashboard, agent: agent).serve(log: log)
         log.info(
             "flotilla \(serverBuild) started: gRPC on \(address), Redis on port \(ports.redis), HTTP on port \(ports.http)",
             metadata: ["data": "\(dataDir)", "pid": "\(getpid())"])
