@@ -54,7 +54,7 @@ def package_tarball_runs_without_swift_or_engine_libraries(engine):
 def package_install_gives_valid_units_manual_and_completions(engine):
     with tempfile.TemporaryDirectory(suffix=" with space") as path:
         run("make", "-C", ROOT, "install", f"PREFIX={path}")
-        units = [f"{path}/lib/systemd/system/flotilla-{role}@.service" for role in ("controller", "group")]
+        units = [f"{path}/lib/systemd/system/flotilla{role}.service" for role in ("", "-controller@", "-group@")]
         complaints = run("systemd-analyze", "verify", "--man=no", *units)
         require("flotilla" not in complaints, complaints)
         run("systemd-sysusers", "--dry-run", f"--root={path}", f"{path}/lib/sysusers.d/flotilla.conf")
@@ -79,17 +79,19 @@ def package_bootstrap_names_an_unsupported_rocksdb(engine):
 def package_manifests_and_examples_configure_valid_nodes(engine):
     with tempfile.TemporaryDirectory() as path:
         run(PROGRAM, "cert", "create-ca", cwd=path)
-        run(PROGRAM, "cert", "create-node", "db1", "controller-0.flotilla", "group-100-0.flotilla", cwd=path)
+        run(PROGRAM, "cert", "create-node", "db1", "flotilla-0.flotilla", cwd=path)
         tls = "--certs-dir=certs"
-        nodes = [([file.name.split("-")[0], "serve", "--config", file, tls], {}) for file in DEPLOY.glob("config/*")]
+        nodes = [([file.name.split("-")[0], "serve", "--config", file, tls], {}) for file in DEPLOY.glob("config/*-*")]
+        nodes.append((["start", "--config", DEPLOY / "config/flotilla.yaml", tls], {}))
         for service in yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"].values():
-            if "serve" in service["command"]:
+            if "start" in service["command"]:
                 nodes.append((service["command"].split(), service["environment"]))
         for item in yaml.safe_load_all((DEPLOY / "kubernetes/flotilla.yaml").read_text()):
             if item["kind"] == "StatefulSet":
                 container = item["spec"]["template"]["spec"]["containers"][0]
-                nodes.append(([*container["args"], tls], {variable["name"]: "0" for variable in container["env"]}))
-        require(len(nodes) == 10, f"found {len(nodes)} nodes")
+                pod_name = f"$({container['env'][0]['name']})"
+                nodes.append(([*(word.replace(pod_name, "flotilla-0") for word in container["args"]), tls], {}))
+        require(len(nodes) == 7, f"found {len(nodes)} nodes")
         for arguments, environment in nodes:
             run(PROGRAM, *arguments, "--check-config", env=environment, cwd=path)
 

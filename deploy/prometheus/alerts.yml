@@ -100,6 +100,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has been in one migration step for an hour"
           description: Run flotilla controller moves.
+      - alert: FlotillaBackupOverdue
+        # Every host reports the schedule, and a disconnected one has an outdated copy.
+        expr: min by (job) (flotilla_backup_age_seconds - flotilla_backup_age_limit_seconds) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The scheduled backup is overdue
+          description: flotilla backup schedule shows whether backups fail or are paused.
+      - alert: FlotillaBackupFailing
+        expr: min by (job) (flotilla_backup_failures and flotilla_backup_paused == 0) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled backups are failing
+          description: flotilla backup schedule prints the cause.
       - alert: FlotillaCertificateExpires
         expr: flotilla_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m

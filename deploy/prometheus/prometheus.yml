@@ -12,4 +12,4 @@ scrape_configs:
       cert_file: certs/client.prometheus.crt
       key_file: certs/client.prometheus.key
     static_configs:
-      - targets: ["db1:9000", "db2:9000", "db3:9000", "db1:9100", "db2:9100", "db3:9100"]
+      - targets: ["db1:8080", "db2:8080", "db3:8080"]
