@@ -67,6 +67,7 @@ import upgrade_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401
 import scan_checks  # noqa: F401
+import scheduled_backup_checks  # noqa: F401
 import selection
 
 JOBS = 5

@@ -31,7 +31,8 @@ struct ClusterInitializer: Sendable {
                 throw KvError(.failedPrecondition, "\(host.address) cannot join: \(problem)")
             }
         }
-        guard hosts.count >= registry.settings.replicas else {
+        let keepsBackupReplicas = request.from != nil && request.replicas == nil
+        guard hosts.count >= registry.settings.replicas || keepsBackupReplicas else {
             throw KvError(
                 .unavailable,
                 "\(registry.settings.replicas) replicas need as many hosts, but only "
@@ -39,7 +40,11 @@ struct ClusterInitializer: Sendable {
                     + "or lower --replicas")
         }
         if let controllers = request.adopt { return try await adopt(controllers, into: registry) }
-        registry.assign(.controller, to: own.id, as: .initial)
+        if let location = request.from {
+            try await RestoreSurvey(options: options, peers: peers).seed(&registry, from: location, for: request)
+        } else {
+            registry.assign(.controller, to: own.id, as: .initial)
+        }
         return try await claim(registry, among: hosts)
     }
 

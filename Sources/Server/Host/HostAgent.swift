@@ -54,6 +54,7 @@ package actor HostAgent {
     package func run() async throws {
         try await withThrowingTaskGroup { tasks in
             tasks.addTask { await self.supervise() }
+            tasks.addTask { await BackupRunner(self).run() }
             tasks.addTask { try await self.keepContact() }
             defer { tasks.cancelAll() }
             try await tasks.next()

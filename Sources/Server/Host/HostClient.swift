@@ -27,6 +27,8 @@ package struct InitRequest: Codable, Sendable {
     package var redisMode: HostRegistry.RedisMode?
     /// The controller nodes of an existing cluster.
     package var adopt: [String]?
+    /// A backup, or a schedule's target.
+    package var from: BackupLocation?
 
     package init() {}
 

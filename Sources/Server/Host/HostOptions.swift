@@ -20,6 +20,8 @@ package struct HostOptions: Sendable {
     package var groupFlags: [String] = []
     package var engineFlags: [String] = []
     package var redisFlags: [String] = []
+    /// Flags with which a client command uses the node certificate.
+    package var clientFlags: [String] = []
 
     package init(gateway: ServeOptions) { self.gateway = gateway }
 

@@ -112,6 +112,7 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
         var registry = stored
         try registry.apply(change)
         guard registry != stored else { return stored }
+        if case .backup = change { return try await store(registry) }
         defer { replan() }
         return try await store(registry)
     }

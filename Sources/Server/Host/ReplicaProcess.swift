@@ -6,7 +6,7 @@ internal import Logging
 /// Performs the steps of `ReplicaSupervision` for one replica. Only its `HostAgent` uses it.
 final class ReplicaProcess {
     private enum Job {
-        case serve, convert
+        case serve, convert, restore
     }
 
     /// A node that has not drained after this many milliseconds is killed.
@@ -82,6 +82,10 @@ final class ReplicaProcess {
     }
 
     private func start(_ arguments: ReplicaArguments, bootstraps: Bool) throws {
+        if arguments.replica.state == .restoring, !hasDirectory {
+            log.info("restoring replica \(name)")
+            return try spawn(.restore, ReplicaRestore.job(arguments, engine: engine, directory: path).words())
+        }
         if convertsNext || EngineConversion(path).isUnfinished {
             let target = exchange(&convertsNext, with: false) ? arguments.options.engine : nil
             if let target { log.info("converting replica \(name) from \(engine) to \(target)") }

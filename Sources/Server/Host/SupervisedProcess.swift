@@ -29,11 +29,14 @@ package final class SupervisedProcess: Sendable {
         close(output)
     }
 
+    func readOutput(upTo count: Int) -> [UInt8] {
+        [UInt8](unsafeUninitializedCapacity: count) { $1 = max(0, read(output, $0.baseAddress, count)) }
+    }
+
     /// The reason that an ended child wrote to its standard output, or else its exit code. Call it once.
     func readFailure() -> String {
-        var bytes = [UInt8](repeating: 0, count: Self.outputBytesMax)
-        let count = read(output, &bytes, Self.outputBytesMax)
-        guard count > 0 else { return "its process exited with code \(child.exitCode ?? 0); see the host's log" }
-        return String(decoding: bytes.prefix(count).prefix { $0 != 10 }, as: UTF8.self)
+        let bytes = readOutput(upTo: Self.outputBytesMax)
+        guard !bytes.isEmpty else { return "its process exited with code \(child.exitCode ?? 0); see the host's log" }
+        return String(decoding: bytes.prefix { $0 != 10 }, as: UTF8.self)
     }
 }

@@ -37,7 +37,7 @@ package struct ReplicaSupervision: Sendable {
         }
         guard let state, state.runs else { return state == .deletable ? .delete : nil }
         guard now >= nextStart else { return nil }
-        guard hasDirectory || (!hadDirectory && (state == .initial || state == .joining)) else {
+        guard hasDirectory || (!hadDirectory && [.initial, .joining, .restoring].contains(state)) else {
             (failures, problem) = (Self.failuresMax, "its directory is missing")
             return nil
         }

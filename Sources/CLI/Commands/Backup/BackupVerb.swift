@@ -16,7 +16,13 @@ struct BackupVerb: AsyncParsableCommand {
 
         @Argument(help: "The job in JSON.", transform: ArgumentText.plain) var job: String
 
-        func run() throws { try BackupWorker.run(job) }
+        func run() throws {
+            do { try BackupWorker.run(job) } catch {
+                // The host reads the reason from standard output.
+                try StandardOutput.writeLine("\(error)")
+                throw Exit.failed
+            }
+        }
     }
 
     struct Create: AsyncParsableCommand {

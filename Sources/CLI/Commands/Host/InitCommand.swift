@@ -26,16 +26,23 @@ struct InitCommand: AsyncParsableCommand {
     @Flag(help: "Make the user of your client certificate an admin, and enable authentication.")
     var enableAuth: Bool = false
     @Option(help: "Move the running cluster with these controllers, HOST:PORT,…, onto the hosts.") var adopt: String?
+    @Option(help: "Restore this backup, or the newest of a schedule: a path on the hosts, or s3://BUCKET/PREFIX.")
+    var from: String?
 
     private var request: InitRequest {
         var request = InitRequest()
         (request.replicas, request.replaceAfterSeconds) = (replicas, replaceAfter)
         (request.shards, request.redisMode, request.adopt) = (shards, respMode, adopt.map(commaList))
+        request.from = from.flatMap { try? BackupLocation($0, option: "--from") }
         return request
     }
 
     func validate() throws {
         if let problem = request.settings().problem { throw ValidationError(problem + ".") }
+        if let from {
+            _ = try BackupLocation(from, option: "--from")
+            if adopt != nil || shards != nil { throw ValidationError("--from does not go with --adopt or --shards.") }
+        }
         guard let adopt else { return }
         _ = try addressList(adopt, "--adopt")
         if shards != nil { throw ValidationError("An adopted cluster keeps its shards; omit --shards.") }
@@ -48,9 +55,14 @@ struct InitCommand: AsyncParsableCommand {
         if enableAuth, !cluster.security.usesTLS {
             throw ValidationError("--enable-auth needs a client certificate; give --certs-dir.")
         }
+        if let location = request.from { note("verifying and restoring \(location)") }
         try await initialize()
         let listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
+        if let source = listing.registry.restoreSource {
+            note("restored \(source.location), taken at \(timeText(source.createdAt))")
+            if listing.registry.backup != nil { note("backups are paused; run `flotilla backup schedule resume`") }
+        }
         if enableAuth { try await enableAuthentication() }
         try listing.overview.write(as: cluster.format)
     }
@@ -62,7 +74,8 @@ struct InitCommand: AsyncParsableCommand {
         while true {
             do {
                 return try await client.initialize(
-                    request, at: cluster.addresses[0], timeout: max(timeout, .seconds(30)))
+                    request, at: cluster.addresses[0],
+                    timeout: from == nil ? max(timeout, .seconds(30)) : BackupWorker.timeLimit)
             } catch { guard error.code == .unavailable, .now < deadline else { throw error } }
             try await Task.sleep(for: .milliseconds(200))
         }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
@@ -107,6 +108,9 @@ struct StartCommand: AsyncParsableCommand {
         (options.engine, options.converts) = (engine, convert)
         options.initializesItself = join == nil && address.isLoopback
         (options.cacheSize, options.memoryBudget) = (tuning.cacheSize, tuning.memoryBudget)
+        if options.gateway.clientSecurity.usesTLS, let files = tls.files, let own = files.own {
+            options.clientFlags = ["--tls-ca=\(files.ca)", "--tls-cert=\(own.certificate)", "--tls-key=\(own.key)"]
+        }
         (options.nodeFlags, options.groupFlags) = (nodeFlags, tuning.groupFlags)
         (options.engineFlags, options.redisFlags) = (tuning.engineFlags, tuning.redisFlags)
         return options

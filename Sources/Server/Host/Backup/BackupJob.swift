@@ -4,7 +4,7 @@ internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Glibc
 
-struct BackupError: Error, Codable, CustomStringConvertible {
+struct BackupError: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }
@@ -25,13 +25,9 @@ struct BackupJob: Codable, Sendable {
         case restore(ReplicaRestore)
     }
 
-    enum Outcome<Value: Codable>: Codable {
-        case success(Value)
-        case failure(BackupError)
-    }
-
     private static let pollInterval: Duration = .milliseconds(50)
-    private static let outputBytesMax: Int = 1 << 20
+    /// The capacity of a pipe.
+    private static let outputBytesMax: Int = 64 << 10
 
     let operation: Operation
     let location: BackupLocation
@@ -41,36 +37,28 @@ struct BackupJob: Codable, Sendable {
         switch operation {
         case .find: .seconds(30)
         case .delete: .seconds(600)
-        case .create, .inspect, .restore: .seconds(86_400)
+        case .create, .inspect, .restore: BackupWorker.timeLimit
         }
     }
 
+    /// The worker's command line.
+    func words() throws -> [String] { ["backup", "worker", try jsonText(self, isPretty: false)] }
+
     /// Cancellation stops the worker.
-    func run<Value: Codable>(returning: Value.Type) async throws -> Value {
-        let output = try OutputPipe(bytesMax: Self.outputBytesMax)
-        let lifeline = try makePipe()
-        defer { for end in [lifeline.reading, lifeline.writing] { close(end) } }
-        let worker = try ChildProcess(
-            ["backup", "worker", jsonText(self, isPretty: false)], input: lifeline.reading, output: output.writing,
-            errors: STDERR_FILENO)
+    func run<Value: Decodable>(returning: Value.Type) async throws -> Value {
+        let worker = try SupervisedProcess(words()) {}
         let deadline = ContinuousClock.now + timeLimit
-        while worker.isRunning, !Task.isCancelled, ContinuousClock.now < deadline {
-            output.drain()
+        while worker.child.isRunning, !Task.isCancelled, ContinuousClock.now < deadline {
             try? await Task.sleep(for: Self.pollInterval)
         }
-        guard let code = worker.exitCode else {
-            await Self.stop(worker)
+        guard let code = worker.child.exitCode else {
+            await Self.stop(worker.child)
             throw BackupError(Task.isCancelled ? "it was interrupted" : "\(location) took longer than \(timeLimit)")
         }
-        output.drain()
-        switch try? JSONDecoder().decode(Outcome<Value>.self, from: Data(output.bytes)) {
-        case .success(let value): return value
-        case .failure(let error): throw error
-        case nil:
-            // A worker that crashed has left its children in its process group.
-            kill(-worker.id, SIGTERM)
-            throw BackupError("the backup process ended with code \(code); see the host's log")
-        }
+        // A worker that was killed has left its children in its process group.
+        if code > 128 { kill(-worker.child.id, SIGTERM) }
+        guard code == 0 else { throw BackupError(worker.readFailure()) }
+        return try JSONDecoder().decode(Value.self, from: Data(worker.readOutput(upTo: Self.outputBytesMax)))
     }
 
     /// Waits, also in a cancelled task, because the caller may delete the worker's files next.

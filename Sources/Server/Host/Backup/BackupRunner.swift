@@ -1,5 +1,6 @@
 internal import FlotillaInspect
 package import FlotillaPlacement
+internal import FlotillaServer
 internal import FoundationEssentials
 package import Keyspace
 internal import Logging
@@ -9,23 +10,14 @@ actor BackupRunner {
     private static let tick: Duration = .seconds(1)
     private static let reportAttemptsMax: Int = 10
 
+    private let agent: HostAgent
     private let host: HostID
-    private let dataDirectory: String
-    private let tlsArguments: [String]
-    private let log: Logger
-    private let hostRegistry: @Sendable () async -> HostRegistry?
-    private let request: @Sendable (HostChange) async throws -> HostRegistry
     /// A response can be newer than the host's copy.
     private var response: HostRegistry?
 
-    init(
-        host: HostID, dataDirectory: String, tlsArguments: [String], log: Logger,
-        registry: @escaping @Sendable () async -> HostRegistry?,
-        request: @escaping @Sendable (HostChange) async throws -> HostRegistry
-    ) {
-        (self.host, self.dataDirectory, self.tlsArguments, self.log) = (host, dataDirectory, tlsArguments, log)
-        (hostRegistry, self.request) = (registry, request)
-    }
+    private var log: Logger { agent.log }
+
+    init(_ agent: HostAgent) async { (self.agent, host) = (agent, await agent.id) }
 
     /// Returns when the task is cancelled.
     func run() async {
@@ -48,14 +40,14 @@ actor BackupRunner {
     }
 
     private func registry() async -> HostRegistry? {
-        let copy = await hostRegistry()
+        let copy = await agent.registry
         if copy?.revision ?? 0 >= response?.revision ?? 0 { response = nil }
         return response ?? copy
     }
 
     @discardableResult
     private func send(_ change: BackupChange) async -> HostRegistry? {
-        guard let registry = try? await request(.backup(change)) else { return nil }
+        guard let registry = try? await agent.contact.controller?.change(.backup(change)) else { return nil }
         response = registry
         return registry
     }
@@ -63,15 +55,10 @@ actor BackupRunner {
     private func backUp(_ claimed: HostRegistry) async {
         guard let run = claimed.backup?.running, run.host == host else { return }
         let start = ContinuousClock.now
-        let arguments = ["--controllers", claimed.controllers.joined(separator: ",")] + tlsArguments
+        let arguments = ["--controllers", claimed.controllers.joined(separator: ",")] + agent.options.clientFlags
         do {
             let job = try job(.create(clientArguments: arguments), for: run, in: claimed)
-            let bytes = try await withThrowingTaskGroup(of: UInt64.self) { group in
-                group.addTask { try await job.run(returning: UInt64.self) }
-                group.addTask { try await self.renewClaim(of: run) }
-                defer { group.cancelAll() }
-                return try await group.next() ?? 0
-            }
+            let bytes = try await execute(job, returning: UInt64.self) { try await self.renewClaim(of: run) }
             log.info("verified the backup \(job.location)")
             let milliseconds = UInt32(clamping: Int(start.duration(to: .now) / .milliseconds(1)))
             await report(.finish(number: run.number, bytes: bytes, milliseconds: milliseconds))
@@ -82,6 +69,25 @@ actor BackupRunner {
             // If the schedule was removed or replaced meanwhile, nothing else remembers this run.
             if await registry()?.backup?.obsolete.contains(run) != true { await delete(run, in: claimed) }
         }
+    }
+
+    /// Stops the job when `watch` throws.
+    private func execute<Value: Decodable & Sendable>(
+        _ job: BackupJob, returning: Value.Type, watch: @escaping @Sendable () async throws -> Never
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Value.self) { group in
+            group.addTask { try await job.run(returning: Value.self) }
+            group.addTask { try await watch() }
+            defer { group.cancelAll() }
+            guard let value = try await group.next() else { throw CancellationError() }
+            return value
+        }
+    }
+
+    /// A deletion from a stalled target must not delay backups to its replacement.
+    private func awaitChange(of target: BackupLocation?) async throws -> Never {
+        while await registry()?.backup?.settings.target == target { try await Task.sleep(for: Self.tick) }
+        throw BackupError("the schedule's target has changed")
     }
 
     /// Throws when the claim is lost or the task is cancelled.
@@ -108,7 +114,8 @@ actor BackupRunner {
     private func delete(_ run: BackupSchedule.Run, in registry: HostRegistry) async {
         do {
             let job = try job(.delete, for: run, in: registry)
-            let existed = try await job.run(returning: Bool.self)
+            let target = await self.registry()?.backup?.settings.target
+            let existed = try await execute(job, returning: Bool.self) { try await self.awaitChange(of: target) }
             if existed { log.info("deleted the \(run.bytes == nil ? "incomplete" : "expired") backup \(job.location)") }
             await report(.deleted(number: run.number, host: host, existed: existed))
         } catch {
@@ -119,7 +126,9 @@ actor BackupRunner {
     private func job(_ operation: BackupJob.Operation, for run: BackupSchedule.Run, in registry: HostRegistry)
         throws(KvError) -> BackupJob
     {
-        BackupJob(operation: operation, location: try registry.location(of: run), dataDirectory: dataDirectory)
+        BackupJob(
+            operation: operation, location: try registry.location(of: run),
+            dataDirectory: agent.options.gateway.directory)
     }
 }
 

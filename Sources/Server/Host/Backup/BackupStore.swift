@@ -60,6 +60,8 @@ struct S3Store: BackupStore {
 
     func write(_ make: (String) throws -> Void) throws {
         let (copy, marker) = try (staging.directory("upload"), staging.directory("marker") + "/empty")
+        // An upload to an unreachable bucket would fail only after retrying every file.
+        _ = try list()
         try make(copy)
         try rclone.run(["copy", "--no-check-dest", copy, remote])
         try rclone.run(["check", "--download", copy, remote])

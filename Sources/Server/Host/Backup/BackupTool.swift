@@ -3,7 +3,7 @@ internal import Glibc
 internal import Synchronization
 
 /// Collects the last bytes that a child process writes.
-final class OutputPipe {
+private final class OutputPipe {
     let writing: Int32
     private let reading: Int32
     private let bytesMax: Int

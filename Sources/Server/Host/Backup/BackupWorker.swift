@@ -10,13 +10,16 @@ internal import Synchronization
 
 /// The process that executes one `BackupJob`. It ends, with its children, when the host closes its standard input.
 package struct BackupWorker {
+    /// For creating or verifying one backup.
+    package static let timeLimit: Duration = .seconds(86_400)
     /// `backup create` gets this long to release its hold on migrations.
     static let stopTime: Duration = .seconds(3)
+    private static let clustersListedMax: Int = 50
 
     private let job: BackupJob
     private let staging: BackupStaging
 
-    /// Writes the outcome to standard output.
+    /// Writes the result to standard output.
     package static func run(_ json: String) throws {
         guard getpgrp() == getpid(), let job = try? JSONDecoder().decode(BackupJob.self, from: Data(json.utf8)) else {
             throw BackupError("only `flotilla start` runs this command; use `flotilla backup schedule`")
@@ -29,19 +32,17 @@ package struct BackupWorker {
         }
         let worker = BackupWorker(job: job, staging: BackupStaging(dataDirectory: job.dataDirectory))
         defer { worker.staging.remove() }
-        switch job.operation {
-        case .create(let arguments): try respond { try worker.create(arguments) }
-        case .delete: try respond { try worker.store().delete() }
-        case .find: try respond { try worker.find() }
-        case .inspect(let groups): try respond { try worker.inspect(groups) }
-        case .restore(let restore): try respond { try restore.execute(from: worker.store()) }
-        }
+        try writeJSON(worker.execute(), isPretty: false)
     }
 
-    private static func respond<Value: Codable>(_ body: () throws -> Value) throws {
-        let outcome: BackupJob.Outcome<Value>
-        do { outcome = .success(try body()) } catch { outcome = .failure(BackupError("\(error)")) }
-        try writeJSON(outcome, isPretty: false)
+    private func execute() throws -> any Encodable {
+        switch job.operation {
+        case .create(let arguments): try create(arguments)
+        case .delete: try store().delete()
+        case .find: try find()
+        case .inspect(let groups): try inspect(groups)
+        case .restore(let restore): try restore.execute(from: store())
+        }
     }
 
     private static func stop() {
@@ -78,7 +79,7 @@ package struct BackupWorker {
     private func find() throws -> [BackupLocation] {
         let files = try store().list()
         if files.contains("MANIFEST.json") { return [job.location] }
-        return try BackupLayout.newestVerified(among: files).map(job.location.appending)
+        return try BackupLayout.newestVerified(among: files).prefix(Self.clustersListedMax).map(job.location.appending)
     }
 
     private func inspect(_ groups: [GroupID]) throws -> BackupSummary {

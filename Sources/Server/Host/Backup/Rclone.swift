@@ -18,7 +18,7 @@ struct Rclone {
 
     init(environment: [String: String] = ProcessInfo.processInfo.environment) throws {
         func value(_ name: String) throws -> String? {
-            let file = try environment[name + "_FILE"].map { try readFile($0, limit: 16 << 10) }
+            let file = try environment[name + "_FILE"].flatMap { $0.isEmpty ? nil : try readFile($0, limit: 16 << 10) }
             let text = file.map { String(decoding: $0, as: UTF8.self) } ?? environment[name]
             return text?.split(whereSeparator: \.isNewline).first.map(String.init)
         }

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaInspect
 internal import FlotillaPlacement
+internal import FlotillaServer
 internal import Glibc
 internal import RaftLog
 
@@ -13,31 +14,16 @@ struct ReplicaRestore: Codable, Sendable {
     private let directory: String
     private let scratch: String
 
-    /// Call it before each start of the replica. It restores at most once: a second copy would have the same identity,
-    /// but not the votes and writes of the first.
-    static func prepare(
-        _ replica: ManagedReplica, in registry: HostRegistry, engine: EngineKind, directory: String,
-        dataDirectory: String
-    ) async throws {
-        let records = "\(dataDirectory)/restored"
-        let marker = "\(records)/\(replica.name)"
-        if directoryEntries(directory)?.isEmpty != false {
-            guard !fileExists(marker), let source = registry.restoreSource else {
-                throw BackupError(
-                    "\(directory) was lost after its restore; put it back, or repeat `init --from` on empty hosts")
-            }
-            let restore = ReplicaRestore(
-                source: source, registryID: registry.id, gid: replica.gid, engine: engine, directory: directory,
-                scratch: "\(marker).partial")
-            _ = try await BackupJob(
-                operation: .restore(restore), location: source.location, dataDirectory: dataDirectory
-            )
-            .run(returning: UInt64.self)
+    /// The directory must never have existed: a second copy would have the identity of the first, but not its writes.
+    static func job(_ arguments: ReplicaArguments, engine: EngineKind, directory: String) throws -> BackupJob {
+        guard let source = arguments.registry.restoreSource else {
+            throw BackupError("the cluster names no backup; repeat `init --from` on empty directories")
         }
-        try syncDirectory("\(directory)/..")
-        try makeDirectories(records)
-        try writeFile(marker, [], sync: true)
-        try syncDirectory(records)
+        let data = arguments.options.gateway.directory
+        let restore = ReplicaRestore(
+            source: source, registryID: arguments.registry.id, gid: arguments.replica.gid, engine: engine,
+            directory: directory, scratch: "\(data)/restoring-\(arguments.replica.name)")
+        return BackupJob(operation: .restore(restore), location: source.location, dataDirectory: data)
     }
 
     /// Runs in the worker. Returns the number of rows.
@@ -66,6 +52,7 @@ struct ReplicaRestore: Codable, Sendable {
                 throw ioError("creating \(directory)")
             }
         }
+        try syncDirectory("\(directory)/..")
         return progress.keys
     }
 }

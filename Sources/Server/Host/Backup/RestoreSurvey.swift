@@ -1,4 +1,6 @@
+internal import Client
 internal import FlotillaPlacement
+internal import FlotillaServer
 internal import Keyspace
 
 /// The request of Hosts/InspectBackup.
@@ -15,9 +17,11 @@ struct BackupInspection: Codable, Sendable {
     /// The groups to verify; `nil` to search the location for backups.
     let groups: [GroupID]?
 
-    func execute(dataDirectory: String) async -> Response {
+    func execute(on agent: HostAgent) async throws -> Response {
+        guard await agent.registry == nil else { throw ClusterInitializer.alreadyInitialized(agent.options.address) }
         let job = BackupJob(
-            operation: groups.map { .inspect(groups: $0) } ?? .find, location: location, dataDirectory: dataDirectory)
+            operation: groups.map { .inspect(groups: $0) } ?? .find, location: location,
+            dataDirectory: agent.options.gateway.directory)
         do {
             if groups == nil { return Response(found: try await job.run(returning: [BackupLocation].self)) }
             return Response(summary: try await job.run(returning: BackupSummary.self))
@@ -27,31 +31,31 @@ struct BackupInspection: Codable, Sendable {
 
 /// The checks of `init --from`. They change no host, so `init` can be repeated after an error.
 struct RestoreSurvey: Sendable {
-    let usesTLS: Bool
-    let inspect: @Sendable (ManagedHost, BackupInspection) async throws -> BackupInspection.Response
+    let options: HostOptions
+    let peers: StatusClient
 
     /// Chooses a backup, assigns its groups to the registry's hosts, and has each host verify its part.
-    func seed(_ registry: inout HostRegistry, from location: BackupLocation) async throws -> BackupSummary {
+    func seed(_ registry: inout HostRegistry, from location: BackupLocation, for request: InitRequest) async throws {
         let searches = try await ask(registry.hosts.map { ($0, BackupInspection(location: location, groups: nil)) })
         guard let chosen = try BackupLayout.choose(from: searches.flatMap(\.response.found)) else {
             let problem = searches.compactMap { host, response in response.problem.map { " (\(host.address): \($0))" } }
             throw KvError(
-                .notFound,
+                .failedPrecondition,
                 "no host finds a backup at \(location)\(problem.first ?? ""); give a backup or a schedule's target")
         }
         let readers = searches.filter { $0.response.found.contains(chosen) }.map(\.host)
         let summary = try await verify(chosen, [(readers[0], [])])[0]
-        guard usesTLS || !summary.needsTLS else {
+        guard options.gateway.clientSecurity.usesTLS || !summary.needsTLS else {
             throw KvError(
                 .failedPrecondition,
                 "the backup has authentication enabled, which needs TLS; restart the hosts with --certs-dir")
         }
+        registry.settings = request.settings(over: summary.settings ?? registry.settings)
         try registry.restore(summary, on: readers.map(\.id), now: BackupSchedule.now)
         let parts = readers.map { ($0, registry.replicas(on: $0.id).map(\.gid)) }.filter { !$1.isEmpty }
         guard try await verify(chosen, parts).allSatisfy({ $0 == summary }) else {
             throw KvError(.failedPrecondition, "the hosts have different backups at \(chosen); keep only one of them")
         }
-        return summary
     }
 
     private func verify(_ location: BackupLocation, _ parts: [(ManagedHost, [GroupID])]) async throws -> [BackupSummary]
@@ -65,6 +69,13 @@ struct RestoreSurvey: Sendable {
                 --from another backup
                 """)
         }
+    }
+
+    private func inspect(_ host: ManagedHost, _ request: BackupInspection) async throws -> BackupInspection.Response {
+        do {
+            return try await peers.send(
+                BackupInspection.rpc, request, to: host.address, timeout: BackupWorker.timeLimit)
+        } catch { throw KvError(error) }
     }
 
     private typealias Reply = (host: ManagedHost, response: BackupInspection.Response)

@@ -25,6 +25,7 @@ package struct BackupSummary: Sendable, Equatable, Codable {
 package struct RestoreSource: Sendable, Equatable, Codable {
     package let location: BackupLocation
     package let seal: String
+    package let createdAt: UInt64
     /// The first replica of each group. The planner may have replaced some before a slow host begins.
     package let replicas: [ManagedReplica]
 }
@@ -47,7 +48,8 @@ extension HostRegistry {
             if gid.rawValue < UInt32.max { nextGroupID = max(nextGroupID, gid.rawValue + 1) }
         }
         settings.shards = summary.shards
-        restoreSource = RestoreSource(location: summary.location, seal: summary.seal, replicas: replicas)
+        restoreSource = RestoreSource(
+            location: summary.location, seal: summary.seal, createdAt: summary.createdAt, replicas: replicas)
         backup = summary.schedule.map { BackupSchedule($0, createdAt: now) }
         backup?.isPaused = true
     }
