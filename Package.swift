@@ -440,7 +440,7 @@ if !coreOnly {
             name: "FlotillaHost",
             dependencies: [
                 "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
-                "FlotillaServer", "FlotillaSharding", "Keyspace", "Wire", grpcCore, grpcProtobuf, logging,
+                "FlotillaServer", "FlotillaSharding", "Keyspace", "RaftLog", "Wire", grpcCore, grpcProtobuf, logging,
             ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(
             name: "ServerTests",
