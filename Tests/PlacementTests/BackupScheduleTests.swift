@@ -84,6 +84,13 @@ struct BackupScheduleTests {
         #expect(throws: KvError.self) { try BackupLayout.choose(from: found) }
     }
 
+    @Test(arguments: [false, true])
+    func replicaIsRestoredOnlyIfItsDirectoryNeverExisted(hadDirectory: Bool) {
+        var supervision = ReplicaSupervision()
+        let step = supervision.next(.restoring, hasDirectory: false, hadDirectory: hadDirectory, now: 0)
+        #expect(step == (hadDirectory ? nil : .start(bootstraps: false)))
+    }
+
     @Test func restoreUsesOnlyReadersAndPausesTheSchedule() throws {
         var registry = try HostRegistry.withBackups()
         var summary = try BackupSummary(
