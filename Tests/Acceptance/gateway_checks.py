@@ -176,6 +176,14 @@ def gateway_proxies_with_roles_and_restarts_without_the_controller(engine):
             require("NOPERM" in client("GET", "other"), "the role does not apply")
             expect(cluster.https("anonymous", host.http_port, "/readyz").status, 200)
 
+            # Without a map, it has no source for the users, and must not take that for disabled authentication.
+            host.crash()
+            Path(host.directory, "MAP").write_text("damaged")
+            host.start()
+            wait_for("the HTTP port", lambda: host.log_text().count("serving the dashboard") == 3)
+            expect(cluster.kv("app", host, get={"key": b"other"})[0], "UNAVAILABLE")
+            expect(cluster.https("app", host.http_port, "/api/dashboard").status, 503)
+
 
 @check(["rocksdb"])
 def gateway_is_a_seed_for_redis_cluster_clients(engine):

@@ -3,7 +3,6 @@ internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaHTTPService
 internal import FlotillaPipeline
-package import GRPCCore
 package import Keyspace
 package import Logging
 internal import Synchronization
@@ -43,7 +42,7 @@ package final class Gateway: Sendable {
     private let background: Mutex<Task<Void, Never>?> = Mutex(nil)
 
     /// - Parameter options: those of a controller whose only member has the host's advertised address.
-    package init(_ options: ServeOptions, services: [any RegistrableRPCService], log: Logger) async throws {
+    package init(_ options: ServeOptions, services: [any GRPCService], log: Logger) async throws {
         let endpoint = try options.validated()
         descriptors = DescriptorBudget(limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: 0)
         memory = options.memoryBudget

@@ -88,6 +88,10 @@ struct GroupVerb: AsyncParsableCommand {
             var nodes: [AskedNode] = []
             if let node {
                 nodes = await cluster.nodeStatuses([node], exact: exact)
+                if nodes.first?.status?.engine == NodeStatus.gatewayEngine {
+                    throw ClientError(
+                        .invalidArgument, "\(node) is a host; give it as --endpoints to see all group nodes")
+                }
             } else {
                 let client = cluster.makeController()
                 let config = try await report { () throws(ClientError) in try await client.query() }

@@ -4,6 +4,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaPlacement
+import FlotillaServer
 import FlotillaSharding
 internal import Keyspace
 
@@ -62,6 +63,7 @@ struct HealthCommand: AsyncParsableCommand {
         }
         let groups: [GroupHealth] = try await survey(map)
         problems += hosts?.problems(of: groups) ?? groups.flatMap(\.problems)
+        if map == nil, await hasHostEndpoint() { problems = problems.map(HostHealth.withOutageRemedy) }
         var report: Report = Report(
             healthy: problems.isEmpty,
             groups: groups.map {
@@ -77,6 +79,12 @@ struct HealthCommand: AsyncParsableCommand {
         try cluster.format == .json
             ? writeJSON(report) : StandardOutput.write(TerminalText.escape(Array(text(report).utf8), keepsLines: true))
         guard report.canStop ?? report.healthy else { throw map == nil ? Exit.unavailable : Exit.failed }
+    }
+
+    private func hasHostEndpoint() async -> Bool {
+        let client = StatusClient(timeout: .milliseconds(500), security: cluster.security)
+        return await cluster.addresses.concurrentMap { (try? await client.node($0))?.engine }.contains(
+            NodeStatus.gatewayEngine)
     }
 
     private func survey(_ map: ShardMap?) async throws -> [GroupHealth] {

@@ -8,6 +8,7 @@ struct HostHealth {
     typealias Problem = GroupHealth.Problem
 
     static let waitRemedy: String = "`flotilla host list` shows the progress of placement"
+    private static let unreachable: String = "unreachable"
 
     let listing: HostListing
     private var overview: HostOverview { listing.overview }
@@ -42,6 +43,11 @@ struct HostHealth {
             }
     }
 
+    /// Without the controller, the replicas' hosts are unknown.
+    static func withOutageRemedy(_ problem: Problem) -> Problem {
+        problem.problem == unreachable ? Problem(problem.subject, unreachable, remedy: "start its host") : problem
+    }
+
     private func outage(of host: HostOverview.Host) -> Problem? {
         guard host.status == .down || host.status == .dead else { return nil }
         return Problem(
@@ -55,7 +61,7 @@ struct HostHealth {
             guard let replica = host.replicas.first(where: { problem.subject.hasPrefix($0.address + " ") }) else {
                 continue
             }
-            if problem.problem == "unreachable" {
+            if problem.problem == Self.unreachable {
                 return Problem(
                     problem.subject, problem.problem + (replica.problem.map { ": \($0)" } ?? ""),
                     remedy: "check host \(host.address) and its log; a replica that stays down is rebuilt automatically"

@@ -80,6 +80,8 @@ struct AuthService<Machine: StateMachine>: Flotilla_V1_Auth.SimpleServiceProtoco
 
 extension Flotilla_V1_WhoAmIResponse {
     init(_ principal: Principal, _ authorizer: Authorizer) throws {
+        // The dashboard would take an unknown policy for a disabled one.
+        guard authorizer.isConfirmed || authorizer.policy.isEnabled else { throw Authorizer.unconfirmed }
         self.init()
         (enabled, user) = (authorizer.policy.isEnabled, principal.description)
         permissions = Flotilla_V1_Permissions(try authorizer.rights(of: principal).grants)

@@ -9,6 +9,8 @@ internal import NIOHPACK
 internal import NIOPosix
 internal import Wire
 
+package typealias GRPCService = RegistrableRPCService
+
 /// A gRPC server on one address (decision 0043).
 public final class GRPCListener: Sendable {
     /// HTTP/2's own window of 64 KiB would throttle appends. A client that is gone without a word is found out.

@@ -29,7 +29,8 @@ struct GatewayService: RegistrableRPCService {
             }
         }
         router.serve(Auth.WhoAmI.descriptor) { (_: Flotilla_V1_WhoAmIRequest) in
-            try Flotilla_V1_WhoAmIResponse(RoutedCall.principal, state.access.authorizer)
+            if let refusal = state.refusal { throw refusal }
+            return try Flotilla_V1_WhoAmIResponse(RoutedCall.principal, state.access.authorizer)
         }
         router.serve(Auth.PushPolicy.descriptor, pushPolicy)
         router.serve(Status.Node.descriptor, status)
