@@ -37,8 +37,9 @@ export class Hosts {
       column("engine", "Engine", (row) => row.engine),
       column("problem", "Problem", (row) => row.problem, { mark: (row) => (row.problem ? "error-text" : null) }),
     ] });
-    this.details = el("div", { hidden: true }, this.hosts.element, el("h3", { text: "Placement" }), this.activities,
-      el("h3", { text: "Backups" }), this.backup, el("h3", { text: "Replicas" }), this.replicas.element);
+    const section = (title, body) => el("section", {}, el("h3", { text: title }), body);
+    this.details = el("div", { hidden: true }, el("section", {}, this.hosts.element), section("Placement", this.activities),
+      section("Backups", this.backup), section("Replicas", this.replicas.element));
     this.element = el("div", {}, el("h2", { text: "Hosts" }), this.error, this.summary, this.details);
   }
 
