@@ -86,7 +86,7 @@ public final class GroupNode: Sendable {
             "node \(options.id) of group \(options.gid) listens on \(listener.endpoint), data in \(options.directory)")
         tasks = [
             Task {
-                while (try? await Task.sleep(for: .seconds(1))) != nil {
+                while await Tick.wait(.seconds(1)) {
                     broker.tick()
                     group.waitLinks.keepOnly(group.mappedNodes.union(pipeline.tick()))
                 }

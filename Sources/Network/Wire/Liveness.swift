@@ -30,15 +30,17 @@ package struct Liveness: Sendable {
     }
 
     /// Carries out what is asked of a node, as long as the node answers other questions meanwhile.
+    ///
+    /// - Parameter isLongPoll: the call is open all the time, so a responsive node is probed less often.
     package func whileAlive<Result: Sendable>(
-        _ endpoint: Address, _ body: @escaping @Sendable () async throws -> Result
+        _ endpoint: Address, isLongPoll: Bool = false, _ body: @escaping @Sendable () async throws -> Result
     ) async throws -> Result {
         try await withThrowingTaskGroup(of: Result?.self) { group in
             group.addTask { try await body() }
             group.addTask {
                 var misses = 0
                 while misses < Self.missesMax {
-                    try await Task.sleep(for: Self.interval)
+                    try await Task.sleep(for: isLongPoll && misses == 0 ? 4 * Self.interval : Self.interval)
                     misses = await isAlive(endpoint) ? 0 : misses + 1
                 }
                 throw KvError(.unavailable, "\(endpoint) doesn't answer")

@@ -25,7 +25,7 @@ struct ConsistencyMonitor: Sendable {
             repeat {
                 node.host?.expireCheckpoints()
                 await node.holdLogsIfUnverified()
-            } while await sleep(Self.pollInterval)
+            } while await Tick.wait(Self.pollInterval)
         }
     }
 
@@ -33,7 +33,7 @@ struct ConsistencyMonitor: Sendable {
     private func watchEngine() async {
         guard let engine = node.engine as? any DamageTrackingEngine else { return }
         var known: [FamilyID: EngineError] = [:]
-        while await sleep(Self.pollInterval), let damaged = try? await offload({ engine.damagedFamilies }) {
+        while await Tick.wait(Self.pollInterval), let damaged = try? await offload({ engine.damagedFamilies }) {
             for (family, error) in damaged where known[family] == nil {
                 node.host?.noteDamage(error)
                 node.integrity.suspect()
@@ -56,9 +56,7 @@ struct ConsistencyMonitor: Sendable {
 
     /// Runs on any member after a read error, a dispute or an unverified snapshot. It scans a fifth of the time at most.
     private func checkDoubts() async {
-        var delay: Duration = Self.pollInterval
-        while await sleep(delay) {
-            delay = Self.pollInterval
+        while await Tick.wait(Self.pollInterval) {
             guard node.host?.status.waitsFor != SnapshotRepair.waitName else { continue }
             let isSuspect: Bool = node.integrity.takeSuspicion()
             guard isSuspect || node.integrity.hasDispute || node.integrity.marks.unverifiedAt != nil else { continue }
@@ -67,7 +65,7 @@ struct ConsistencyMonitor: Sendable {
             if await check(bytesPerSecond: nil)?.silent.contains(node.id) ?? true, isSuspect {
                 node.integrity.suspect()
             }
-            delay = max(Self.retryDelay, (.now - start) * 4)
+            guard await sleep(max(Self.retryDelay, (.now - start) * 4)) else { return }
         }
     }
 

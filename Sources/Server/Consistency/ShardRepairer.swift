@@ -44,7 +44,7 @@ struct ShardRepairer: Sendable {
                     failures += 1
                 }
             }
-            try? await Task.sleep(for: Self.pollInterval)
+            await Tick.wait(Self.pollInterval)
         }
     }
 

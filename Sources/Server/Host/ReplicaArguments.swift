@@ -26,13 +26,22 @@ struct ReplicaArguments {
             "--nodes-per-host=\(shares)", "--exit-with-parent", "--managed",
         ]
         if !bootstraps { words.append("--joining-address=\(replica.address)") }
-        words += options.nodeFlags
+        words += options.nodeFlags + timeoutFlags
         guard replica.gid != .controller else { return words + ["--shards=\(registry.settings.shards)"] }
         // The host redirects to the controller even after all its replicas have moved.
         let controllers = registry.controllers + [options.address]
         words += ["--gid=\(replica.gid)", "--controllers=\(controllers.joined(separator: ","))"] + options.groupFlags
         if engine == options.engine { words += options.engineFlags }
         return words + memoryFlags + redisFlags(port: port + 1)
+    }
+
+    /// No key request waits for the controller, so it trades failover time for a lower idle load.
+    private var timeoutFlags: [String] {
+        let factor = replica.gid == .controller ? 2 : 1
+        return [
+            "--heartbeat-interval=\(min(factor * options.gateway.heartbeatInterval, 10_000))",
+            "--election-timeout=\(min(factor * options.gateway.electionTimeout, 60_000))",
+        ]
     }
 
     private var memoryFlags: [String] {

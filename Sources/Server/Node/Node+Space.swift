@@ -74,7 +74,7 @@ extension Node {
                 // Measuring a large free list takes at most a fifth of the time.
                 pause = min(pause, max(Self.busySpaceInterval, 4 * (now - start)))
             }
-            try? await Task.sleep(for: .milliseconds(pause))
+            if pause < 1_000 { try? await Task.sleep(for: .milliseconds(pause)) } else { await Tick.wait(.seconds(1)) }
         }
     }
 }

@@ -75,7 +75,7 @@ extension Node {
             + "the node to resume"
     }
 
-    /// Runs `step` until the task is cancelled or `step` returns `nil`: after the delay that it returns, and after every
+    /// Runs `step` until the task is cancelled or `step` returns `nil`: within the delay that it returns, and after every
     /// change of role or membership.
     func repeatOnChange(_ step: () async -> Milliseconds?) async {
         let (wakeups, post) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
@@ -89,7 +89,7 @@ extension Node {
         for await _ in wakeups {
             timer?.cancel()
             guard let delay = await step() else { return }
-            timer = Alarm.ring(at: HostClock.monotonic() + delay) { post.yield() }
+            timer = Alarm.ring(at: delay < 500 ? HostClock.monotonic() + delay : Tick.next(delay)) { post.yield() }
         }
     }
 }

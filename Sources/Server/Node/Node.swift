@@ -341,7 +341,7 @@ final class Node<Machine: StateMachine>: Sendable {
         spaceWatchTask.withLock { $0 = Task { await watchSpace(of: host) } }
         let relief = Task { [weak self] in
             while !Task.isCancelled {
-                try? await Task.sleep(for: .seconds(1))
+                await Tick.wait(.seconds(1))
                 self?.checkCertificate()
                 await self?.transferLeadershipIfUnfit()
             }

@@ -25,11 +25,12 @@ final class ControllerLink: Sendable {
     var addresses: [String] { places.withLock { $0.addresses } }
 
     private func call<Result: Sendable>(
-        timeout: Duration = .seconds(5),
+        timeout: Duration = .seconds(5), isLongPoll: Bool = false,
         _ body:
             @escaping @Sendable (Flotilla_V1_Controller.Client<Connection.Transport>, CallOptions) async throws ->
             Result
     ) async throws -> Result {
+        let caller = LeaderCaller(connections: caller.connections, isLongPoll: isLongPoll)
         let hint = leader.withLock { $0 }
         do {
             let (result, address) = try await caller.call(addresses, first: hint, timeout: timeout) { client, options in
@@ -84,7 +85,7 @@ final class ControllerLink: Sendable {
             request.newerThan = newerThan
             request.waitMs = 5_000
         }
-        let response = try await call(timeout: .seconds(8)) { [request] client, options in
+        let response = try await call(timeout: .seconds(8), isLongPoll: newerThan != nil) { [request] client, options in
             try await client.query(request, options: options)
         }
         places.withLock { $0.learn(response.controllers) }

@@ -6,6 +6,7 @@ internal import Wire
 /// Calls that want a group's leader. `LeaderCall` decides who is asked, and when it is over.
 struct LeaderCaller: Sendable {
     let connections: ConnectionPool
+    var isLongPoll: Bool = false
 
     /// The first answer of a node that leads, and where it came from. Throws the last refusal when nobody answers within
     /// two rounds. A node that doesn't answer anything is given up in seconds, whatever the call's own `timeout`.
@@ -37,7 +38,10 @@ struct LeaderCaller: Sendable {
         do {
             let connection = connections.connection(to: endpoint)
             let liveness = Liveness(connections: connections)
-            return .success(try await liveness.whileAlive(endpoint) { try await body(connection.client, options) })
+            return .success(
+                try await liveness.whileAlive(endpoint, isLongPoll: isLongPoll) {
+                    try await body(connection.client, options)
+                })
         } catch {
             return .failure(error)
         }

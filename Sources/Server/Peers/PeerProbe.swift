@@ -49,7 +49,7 @@ final class PeerProbe: Sendable {
                 }
             }
             unsupported(peers.withLock { $0.values.filter(\.isUnsupported).map(\.address) }.sorted())
-            try? await Task.sleep(for: Self.interval)
+            await Tick.wait(Self.interval)
         }
     }
 

@@ -38,7 +38,7 @@ final class TransferPacer: Sendable {
     func run() async {
         while !Task.isCancelled {
             look()
-            try? await Task.sleep(for: Self.pause)
+            await Tick.wait(Self.pause)
         }
     }
 

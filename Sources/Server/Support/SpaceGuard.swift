@@ -119,7 +119,7 @@ package final class SpaceGuard: Sendable {
     func reclaim(removeSpareFiles: @Sendable () -> Void) async {
         var (compactedAt, idleRounds): (LogIndex?, Int) = (nil, 0)
         var backoff = CompactionBackoff()
-        while (try? await Task.sleep(for: .seconds(1))) != nil {
+        while await Tick.wait(.seconds(1)) {
             let rewrites = gauge.wantsRewrite
             let needsReserve = state.withLock { exchange(&$0.hasFailedWrite, with: false) } || isShort || rewrites
             guard needsReserve || gauge.wantsCompaction else {

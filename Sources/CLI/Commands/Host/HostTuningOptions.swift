@@ -33,7 +33,7 @@ struct HostTuningOptions: ParsableArguments {
 
     var nodeFlags: [String] {
         Self.flags([
-            "move-rate": moveRate, "heartbeat-interval": heartbeatInterval, "election-timeout": electionTimeout,
+            "move-rate": moveRate,
             "log-level": logLevel, "log-format": logFormat.rawValue,
         ])
     }
@@ -46,6 +46,9 @@ struct HostTuningOptions: ParsableArguments {
 
     /// Each replica gets its own value of these.
     var hostFlags: [String] {
-        Self.flags(["cache-size": cacheSize, "memory-budget": memoryBudget, "resp-advertise": respAdvertise])
+        Self.flags([
+            "heartbeat-interval": heartbeatInterval, "election-timeout": electionTimeout,
+            "cache-size": cacheSize, "memory-budget": memoryBudget, "resp-advertise": respAdvertise,
+        ])
     }
 }
