@@ -152,6 +152,9 @@ def main(binary: str, origin: str) -> None:
     with tempfile.TemporaryDirectory() as output:
         for engine in MIXED:
             write_fixtures(engine, Path(output))
+        if b"\n  start " in subprocess.check_output([binary, "--help"]):
+            script = Path(__file__).with_name("host_fixture.sh")
+            subprocess.run(["unshare", "--net", "--mount", "--map-root-user", script, binary, output], check=True)
         for fixture in sorted(Path(output).iterdir()):
             if (STORE / fixture.name).exists():
                 print(f"kept {fixture.name}")

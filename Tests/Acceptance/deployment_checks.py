@@ -95,8 +95,8 @@ def create_hosts(network, *names):
     """All hosts share the directory for backups."""
     for name in names:
         network.create(name)
-        network.ssh(name, f"mkdir -pm 777 {network.path}/backups /var/lib/flotilla/backups && "
-                          f"mount --bind {network.path}/backups /var/lib/flotilla/backups")
+        network.ssh(name, f"mkdir -pm 777 {network.path}/backups /var/backups/flotilla && "
+                          f"mount --bind {network.path}/backups /var/backups/flotilla")
 
 
 @check(["rocksdb"], slow="it installs the package on eight hosts")

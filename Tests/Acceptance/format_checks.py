@@ -8,6 +8,7 @@ from pathlib import Path
 
 from checks import check
 from cluster_fixtures import PASSWORD, STORE, fixture_cluster, format_in, read_keys, unpack
+from docs_checks import run_transcript
 from harness import MIXED, PROGRAM, Cluster, require
 
 DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6}
@@ -119,3 +120,15 @@ def newer_archive_format_is_refused(engine: str) -> None:
         Path(path, "SEAL").write_text(f"flotilla-archive-1 {len(manifest)} {crc32c(manifest):08x}\n")
         done = flotilla("snapshot", "inspect", path)
         require(done.returncode == 1 and "archive format 99" in done.stderr, str(done))
+
+
+@check(["sqlite"])
+def hosts_start_and_restore_from_every_directory_format(engine: str) -> None:
+    fixtures = sorted(STORE.glob("host-directory-*/host.tar.gz"))
+    require(fixtures, "fixtures are missing")
+    for fixture in fixtures:
+        read = "$ flotilla kv get hello --timeout 60\nworld\n$ flotilla backup schedule | grep /mnt/backups\n"
+        run_transcript(
+            f"$ tar -xf '{fixture}'\n$ flotilla start &\n{read}$ kill $!; wait\n"
+            "$ flotilla start --data-dir new --join 127.0.0.1:50051 &\n"
+            f"$ flotilla init --from $PWD/backups --timeout 60\n{read}")

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
 from harness import Cluster, require
-from rpc import Kv, kv_pb2
+from rpc import Kv, kv_pb2, status_pb2, unary
 
 
 def scan_through(node, **fields):
@@ -27,6 +27,10 @@ def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
         for node in cluster.nodes:
             require(scan_through(node) == pairs, f"the scan through {node.address} differs")
         require(list(cluster.contents().items()) == pairs, "kv scan differs")
+        statuses = [unary(node.address, "Status/Node", status_pb2.NodeStatusRequest(), status_pb2.NodeStatus)
+                    for node in cluster.nodes]
+        read = {shard.shard for status in statuses for shard in status.shards if shard.reads}
+        require(len(read) == cluster.shards, f"only the shards {read} have counted the scans")
 
         def disturb():
             for shard, gid in enumerate(cluster.query()["shards"][:4]):

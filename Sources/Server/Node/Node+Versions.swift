@@ -89,6 +89,7 @@ extension Node {
         for await _ in wakeups {
             timer?.cancel()
             guard let delay = await step() else { return }
+            // Short delays are retries, which need their whole pause.
             timer = Alarm.ring(at: delay < 500 ? HostClock.monotonic() + delay : Tick.next(delay)) { post.yield() }
         }
     }

@@ -124,7 +124,9 @@ extension PlanningRound {
             return true
         }
         if view[replica.id] == nil { request(.add(id: replica.id, address: replica.address), view) }
-        note(group.name, "\(text): \(status.storageBytes >> 20) of about \(view.leader.storageBytes >> 20) MiB")
+        let total = view.leader.storageBytes >> 20
+        let progress = total > 0 ? ", \(min(status.storageBytes >> 20, total)) of about \(total) MiB" : ""
+        note(group.name, "\(text): catching up\(progress)")
         return true
     }
 
