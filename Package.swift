@@ -439,7 +439,7 @@ if !coreOnly {
         .target(
             name: "FlotillaHost",
             dependencies: [
-                "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
+                "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
                 "FlotillaServer", "FlotillaSharding", "Keyspace", "RaftLog", "Wire", grpcCore, grpcProtobuf, logging,
             ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(

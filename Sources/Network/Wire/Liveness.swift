@@ -40,7 +40,7 @@ package struct Liveness: Sendable {
             group.addTask {
                 var misses = 0
                 while misses < Self.missesMax {
-                    try await Task.sleep(for: isLongPoll && misses == 0 ? 4 * Self.interval : Self.interval)
+                    try await Task.sleep(for: isLongPoll && misses == 0 ? Self.interval * 4 : Self.interval)
                     misses = await isAlive(endpoint) ? 0 : misses + 1
                 }
                 throw KvError(.unavailable, "\(endpoint) doesn't answer")

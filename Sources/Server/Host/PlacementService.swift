@@ -3,13 +3,12 @@ internal import FlotillaPlacement
 package import FlotillaServer
 internal import FlotillaSharding
 internal import FoundationEssentials
-package import GRPCCore
 internal import Keyspace
 internal import Logging
 internal import Synchronization
 
 /// Runs the planner on the controller's leader, and serves the controller's part of the Hosts service.
-package final class PlacementService: ControllerExtension, RegistrableRPCService {
+package final class PlacementService: ControllerExtension {
     private static let busyInterval: Duration = .milliseconds(200)
     private static let idleInterval: Duration = .seconds(3)
     /// Rounds slow down if the registry has not changed for this many milliseconds.
@@ -37,8 +36,6 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
         nodes = StatusClient(security: controller.options.clientSecurity)
     }
 
-    package var services: [any RegistrableRPCService] { [self] }
-
     package var hostsByAddress: [String: String]? {
         guard let registry = state.withLock({ $0.registry }) else { return [:] }
         if registry.isPaused { return nil }
@@ -49,12 +46,6 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
         state.withLock { state in
             (state.registry?.hosts ?? []).compactMap { state.planner.report(of: $0.id, now: monotonicTime())?.address }
         }
-    }
-
-    package func registerMethods(with router: inout RPCRouter<some ServerTransport>) {
-        ControllerRPC.list.serve(with: &router) { _ in try await self.list() }
-        ControllerRPC.change.serve(with: &router) { try await self.apply($0) }
-        ControllerRPC.report.serve(with: &router) { try await self.receive($0) }
     }
 
     // MARK: - Storage
@@ -98,7 +89,7 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
 
     // MARK: - Requests
 
-    private func list() async throws -> HostListing? {
+    func list() async throws -> HostListing? {
         guard case (let registry?, let map) = try await read() else { return nil }
         let (planner, activities) = state.withLock { ($0.planner, $0.activities) }
         let pending = HostOverview.Activity(subject: "cluster", text: "checking the replicas", waiting: false)
@@ -107,7 +98,7 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
             overview: planner.overview(registry, map: map, activities: activities ?? [pending], now: monotonicTime()))
     }
 
-    private func apply(_ change: HostChange) async throws -> HostRegistry {
+    func apply(_ change: HostChange) async throws -> HostRegistry {
         guard let stored = try await read().registry else { throw KvError(.failedPrecondition, HostListing.absence) }
         var registry = stored
         try registry.apply(change)
@@ -117,7 +108,7 @@ package final class PlacementService: ControllerExtension, RegistrableRPCService
         return try await store(registry)
     }
 
-    private func receive(_ report: HostReport) async throws -> ReportResponse {
+    func receive(_ report: HostReport) async throws -> ReportResponse {
         try checkLeadership()
         var known = state.withLock { $0.registry }
         if known?.revision != report.revision || report.isStarting { known = try await readOrSeed(report.seed) }
