@@ -113,6 +113,32 @@ public enum Flotilla_V1_Hosts: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "ReplicaMetrics" metadata.
+        public enum ReplicaMetrics: Sendable {
+            /// Request type for "ReplicaMetrics".
+            public typealias Input = Flotilla_V1_HostsDocument
+            /// Response type for "ReplicaMetrics".
+            public typealias Output = Flotilla_V1_HostsDocument
+            /// Descriptor for "ReplicaMetrics".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Hosts"),
+                method: "ReplicaMetrics",
+                type: .unary
+            )
+        }
+        /// Namespace for "ReplicaReadiness" metadata.
+        public enum ReplicaReadiness: Sendable {
+            /// Request type for "ReplicaReadiness".
+            public typealias Input = Flotilla_V1_HostsDocument
+            /// Response type for "ReplicaReadiness".
+            public typealias Output = Flotilla_V1_HostsDocument
+            /// Descriptor for "ReplicaReadiness".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Hosts"),
+                method: "ReplicaReadiness",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "flotilla.v1.Hosts" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             List.descriptor,
@@ -121,7 +147,9 @@ public enum Flotilla_V1_Hosts: Sendable {
             Initialize.descriptor,
             Identify.descriptor,
             Claim.descriptor,
-            InspectBackup.descriptor
+            InspectBackup.descriptor,
+            ReplicaMetrics.descriptor,
+            ReplicaReadiness.descriptor
         ]
     }
 }
@@ -273,6 +301,42 @@ extension Flotilla_V1_Hosts {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument>
+
+        /// Handle the "ReplicaMetrics" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: its Prometheus page, as a JSON string.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_HostsDocument` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_HostsDocument` messages.
+        func replicaMetrics(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument>
+
+        /// Handle the "ReplicaReadiness" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: the reasons why it is not ready, as a JSON array.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_HostsDocument` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_HostsDocument` messages.
+        func replicaReadiness(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument>
     }
 
     /// Service protocol for the "flotilla.v1.Hosts" service.
@@ -405,6 +469,42 @@ extension Flotilla_V1_Hosts {
         ///     to an internal error.
         /// - Returns: A response containing a single `Flotilla_V1_HostsDocument` message.
         func inspectBackup(
+            request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>
+
+        /// Handle the "ReplicaMetrics" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: its Prometheus page, as a JSON string.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_HostsDocument` message.
+        func replicaMetrics(
+            request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>
+
+        /// Handle the "ReplicaReadiness" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: the reasons why it is not ready, as a JSON array.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_HostsDocument` message.
+        func replicaReadiness(
             request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>
@@ -541,6 +641,42 @@ extension Flotilla_V1_Hosts {
             request: Flotilla_V1_HostsDocument,
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_HostsDocument
+
+        /// Handle the "ReplicaMetrics" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: its Prometheus page, as a JSON string.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_HostsDocument` to respond with.
+        func replicaMetrics(
+            request: Flotilla_V1_HostsDocument,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_HostsDocument
+
+        /// Handle the "ReplicaReadiness" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: the reasons why it is not ready, as a JSON array.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_HostsDocument` to respond with.
+        func replicaReadiness(
+            request: Flotilla_V1_HostsDocument,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_HostsDocument
     }
 }
 
@@ -625,6 +761,28 @@ extension Flotilla_V1_Hosts.StreamingServiceProtocol {
                 )
             }
         )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Hosts.Method.ReplicaMetrics.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            handler: { request, context in
+                try await self.replicaMetrics(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Hosts.Method.ReplicaReadiness.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            handler: { request, context in
+                try await self.replicaReadiness(
+                    request: request,
+                    context: context
+                )
+            }
+        )
     }
 }
 
@@ -702,6 +860,28 @@ extension Flotilla_V1_Hosts.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument> {
         let response = try await self.inspectBackup(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func replicaMetrics(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument> {
+        let response = try await self.replicaMetrics(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func replicaReadiness(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument> {
+        let response = try await self.replicaReadiness(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -796,6 +976,32 @@ extension Flotilla_V1_Hosts.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument> {
         return GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>(
             message: try await self.inspectBackup(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func replicaMetrics(
+        request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument> {
+        return GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>(
+            message: try await self.replicaMetrics(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func replicaReadiness(
+        request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument> {
+        return GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>(
+            message: try await self.replicaReadiness(
                 request: request.message,
                 context: context
             ),
@@ -967,6 +1173,52 @@ extension Flotilla_V1_Hosts {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         func inspectBackup<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "ReplicaMetrics" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: its Prometheus page, as a JSON string.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func replicaMetrics<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "ReplicaReadiness" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: the reasons why it is not ready, as a JSON array.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func replicaReadiness<Result>(
             request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
             serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
@@ -1228,6 +1480,74 @@ extension Flotilla_V1_Hosts {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "ReplicaMetrics" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: its Prometheus page, as a JSON string.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func replicaMetrics<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Hosts.Method.ReplicaMetrics.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "ReplicaReadiness" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On any node: the reasons why it is not ready, as a JSON array.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func replicaReadiness<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Hosts.Method.ReplicaReadiness.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -1429,6 +1749,64 @@ extension Flotilla_V1_Hosts.ClientProtocol {
         }
     ) async throws -> Result where Result: Sendable {
         try await self.inspectBackup(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ReplicaMetrics" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On any node: its Prometheus page, as a JSON string.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func replicaMetrics<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.replicaMetrics(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ReplicaReadiness" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On any node: the reasons why it is not ready, as a JSON array.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func replicaReadiness<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.replicaReadiness(
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
@@ -1666,6 +2044,72 @@ extension Flotilla_V1_Hosts.ClientProtocol {
             metadata: metadata
         )
         return try await self.inspectBackup(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ReplicaMetrics" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On any node: its Prometheus page, as a JSON string.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func replicaMetrics<Result>(
+        _ message: Flotilla_V1_HostsDocument,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.replicaMetrics(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ReplicaReadiness" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On any node: the reasons why it is not ready, as a JSON array.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func replicaReadiness<Result>(
+        _ message: Flotilla_V1_HostsDocument,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.replicaReadiness(
             request: request,
             options: options,
             onResponse: handleResponse
