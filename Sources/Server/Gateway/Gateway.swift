@@ -109,7 +109,7 @@ package final class Gateway: Sendable {
         await withDiscardingTaskGroup { tasks in
             tasks.addTask { await self.maps.run() }
             tasks.addTask { await PolicyFollower(self.state, self.locator).run() }
-            while (try? await Task.sleep(for: .seconds(1))) != nil {
+            while await Tick.wait(.seconds(1)) {
                 broker.tick()
                 state.waitLinks.keepOnly(state.mappedNodes.union(pipeline.tick()))
             }

@@ -21,7 +21,7 @@ struct ClusterContact {
 
 /// Finds the cluster, and reports to its controller.
 extension HostAgent {
-    private static let reportInterval: Duration = .milliseconds(1_500)
+    private static let reportInterval: Duration = .seconds(2)
     /// For a few seconds after a change, because the next step of a placement follows soon.
     private static let busyInterval: Duration = .milliseconds(200)
     private static let busyTime: UInt64 = 3_000

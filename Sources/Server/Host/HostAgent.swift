@@ -8,6 +8,8 @@ package import Logging
 /// The supervisor behind `flotilla start`. It runs the replicas that its copy of the registry assigns to the host.
 package actor HostAgent {
     private static let supervisionInterval: Duration = .seconds(1)
+    /// An exit or a new registry ends it early.
+    private static let idleInterval: Duration = .seconds(5)
 
     let options: HostOptions
     let log: Logger
@@ -105,7 +107,8 @@ package actor HostAgent {
             let before = replicas.mapValues(\.report)
             if let registry { reconcile(registry) }
             if replicas.mapValues(\.report) != before { reportWakeup.signal() }
-            await supervisionWakeup.wait(upTo: Self.supervisionInterval)
+            let isIdle = replicas.allSatisfy { $1.isRunning && directory.contents.created.contains($0) }
+            await supervisionWakeup.wait(upTo: isIdle ? Self.idleInterval : Self.supervisionInterval)
         }
     }
 

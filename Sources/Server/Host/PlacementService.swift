@@ -10,7 +10,8 @@ internal import Synchronization
 /// Runs the planner on the controller's leader, and serves the controller's part of the Hosts service.
 package final class PlacementService: ControllerExtension {
     private static let busyInterval: Duration = .milliseconds(200)
-    private static let idleInterval: Duration = .seconds(3)
+    private static let waitingInterval: Duration = .seconds(2)
+    private static let idleInterval: Duration = .seconds(6)
     /// Rounds slow down if the registry has not changed for this many milliseconds.
     private static let busyTime: UInt64 = 10_000
 
@@ -146,7 +147,8 @@ package final class PlacementService: ControllerExtension {
                 controller.log.debug("placement: \(error)")
                 isBusy = (error as? KvError)?.code == .busy
             }
-            await wakeup.wait(upTo: isBusy ? Self.busyInterval : Self.idleInterval)
+            let isWaiting = state.withLock { $0.activities?.isEmpty == false }
+            await wakeup.wait(upTo: isBusy ? Self.busyInterval : isWaiting ? Self.waitingInterval : Self.idleInterval)
         }
     }
 

@@ -37,7 +37,7 @@ struct ReplicaArguments {
 
     /// No key request waits for the controller, so it trades failover time for a lower idle load.
     private var timeoutFlags: [String] {
-        let factor = replica.gid == .controller ? 2 : 1
+        let factor = replica.gid == .controller ? 3 : 1
         return [
             "--heartbeat-interval=\(min(factor * options.gateway.heartbeatInterval, 10_000))",
             "--election-timeout=\(min(factor * options.gateway.electionTimeout, 60_000))",

@@ -8,6 +8,8 @@ internal import RaftLog
 /// Runs `LeaderBalance` on the controller's leader.
 struct LeaderBalancer: Sendable {
     private static let interval: Duration = .seconds(3)
+    /// With one managed shard group, only the controller's leader can move.
+    private static let slowInterval: Duration = .seconds(30)
 
     let node: Node<ControllerMachine>
     let placement: (any ControllerExtension)?
@@ -18,7 +20,8 @@ struct LeaderBalancer: Sendable {
         let client: StatusClient = StatusClient(timeout: .seconds(3), security: node.options.clientSecurity)
         var balance: LeaderBalance = LeaderBalance()
         var groups: [GroupHealth] = []
-        while (try? await Task.sleep(for: Self.interval)) != nil {
+        var interval = Self.interval
+        while (try? await Task.sleep(for: interval)) != nil {
             guard let replica = node.host?.status, replica.role == .leader,
                 let hosts = placement.map(\.hostsByAddress) ?? [:],
                 let map = try? await node.read({ [layout = node.layout] in
@@ -31,6 +34,7 @@ struct LeaderBalancer: Sendable {
             var addresses: [GroupID: [String]] = map.groups.mapValues { $0.addresses }
             addresses[.controller] = replica.membership.members.map { $0.address }
             balance.managedHosts = hosts
+            interval = !hosts.isEmpty && map.groups.count == 1 ? Self.slowInterval : Self.interval
             guard Set(addresses.values.joined().map(balance.host)).count > 1 else { continue }
             groups = await Array(addresses).concurrentMap { [groups] gid, members in
                 await survey(gid, members, earlier: groups.first { $0.gid == gid })

@@ -122,7 +122,7 @@ final class Node<Machine: StateMachine>: Sendable {
         log.info("\(tuning.summary(for: options.engine))")
         log.info("event loops: \(PeerLinks.loopCount)")
         alarms = NodeAlarms(log: log)
-        probe = PeerProbe(log: log)
+        probe = PeerProbe(heartbeatMilliseconds: options.heartbeatInterval, log: log)
         statusCalls = StatusCalls(security: options.outgoing)
         controllerContact = ControllerContact(options, log: log)
         access = try AccessControl(options, engine, layout, log: log)

@@ -8,8 +8,6 @@ internal import Synchronization
 /// Measures how long the other members take to answer a small call. (The Raft stream goes one way, and its messages wait
 /// for disks.) It keeps what they say of their engines.
 final class PeerProbe: Sendable {
-    private static let interval: Duration = .seconds(2)
-
     /// A member counts as unreachable after this many probes without a response.
     private static let missedProbesMax: Int = 2
 
@@ -27,8 +25,12 @@ final class PeerProbe: Sendable {
 
     private let peers = Mutex<[ReplicaID: Peer]>([:])
     private let log: Logger
+    private let interval: Duration
 
-    init(log: Logger) { self.log = log }
+    /// It probes every 20 heartbeats, but at most every 2 s, and often enough for `NodeStatus.Peer.isUp`.
+    init(heartbeatMilliseconds: Int, log: Logger) {
+        (interval, self.log) = (.milliseconds(min(max(20 * heartbeatMilliseconds, 2_000), 4_000)), log)
+    }
 
     /// - Parameters:
     ///   - members: the others, as of now.
@@ -49,7 +51,7 @@ final class PeerProbe: Sendable {
                 }
             }
             unsupported(peers.withLock { $0.values.filter(\.isUnsupported).map(\.address) }.sorted())
-            await Tick.wait(Self.interval)
+            await Tick.wait(interval)
         }
     }
 

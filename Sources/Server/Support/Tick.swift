@@ -2,7 +2,7 @@ internal import RaftHost
 internal import RaftLog
 
 /// Periodic background tasks wake at the same instants, because waking a thread costs more than their work.
-enum Tick {
+package enum Tick {
     /// The next multiple of the interval on the monotonic clock.
     static func next(_ interval: Milliseconds) -> Milliseconds {
         let interval = max(1, interval)
@@ -11,7 +11,7 @@ enum Tick {
 
     /// Sleeps for at most the interval. Returns false if the task is cancelled.
     @discardableResult
-    static func wait(_ interval: Duration) async -> Bool {
+    package static func wait(_ interval: Duration) async -> Bool {
         let end = next(Milliseconds(interval / .milliseconds(1))) * 1_000_000
         return (try? await Task.sleep(for: .nanoseconds(end - min(end, HostClock.nanoseconds())))) != nil
     }

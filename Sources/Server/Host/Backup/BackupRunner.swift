@@ -35,7 +35,7 @@ actor BackupRunner {
                 case nil: break
                 }
             }
-            try? await Task.sleep(for: Self.tick)
+            await Tick.wait(Self.tick)
         }
     }
 
