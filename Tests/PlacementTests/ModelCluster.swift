@@ -12,7 +12,7 @@ struct ModelCluster {
     var down: Set<HostID> = []
     /// The controller cannot reach them, but the groups' leaders can.
     var hidden: Set<HostID> = []
-    var full: Set<HostID> = []
+    var freeBytes: [HostID: UInt64] = [:]
     /// By replica name.
     var failed: Set<String> = []
     var converting: Set<String> = []
@@ -56,7 +56,7 @@ struct ModelCluster {
 
     private func report(_ host: ManagedHost) -> HostReport {
         var report = HostReport(id: host.id, address: host.address, zone: host.zone)
-        if full.contains(host.id) { report.freeBytes = 0 }
+        report.freeBytes = freeBytes[host.id] ?? .max
         for replica in registry.replicas(on: host.id) where replica.state != .deletable {
             report.replicas[replica.name] = .init(failed.contains(replica.name) ? .failed : .running, engine: "lmdb")
             report.replicas[replica.name]?.restart = converting.contains(replica.name) ? .convert : nil

@@ -46,10 +46,10 @@ import Testing
         cluster.run(300)
         #expect(cluster.members.values.allSatisfy { $0.count == 3 } && cluster.waits.contains("add a host"))
         cluster.add()
-        cluster.full = ["h3"]
+        cluster.freeBytes = ["h3": 0]
         cluster.run(20)
         #expect(cluster.load("h3") == 0 && cluster.waits.contains("free disk space"))
-        cluster.full = []
+        cluster.freeBytes = ["h3": 200 << 20]
         cluster.run(20)
         #expect(cluster.load("h3") == 1 && cluster.registry.replicas(on: "h2").isEmpty)
     }
@@ -73,6 +73,15 @@ import Testing
         cluster.add(zone: "c")
         cluster.run(60)
         #expect(cluster.registry.replicas(on: "h2").isEmpty)
+    }
+
+    @Test func healthyGroupDoesNotMoveToANearlyFullDisk() throws {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.add()
+        cluster.freeBytes = ["h3": 200 << 20]
+        try cluster.registry.apply(.drain(host: "h2"))
+        cluster.run(30)
+        #expect(cluster.load("h3") == 0 && cluster.waits.contains("free disk space"))
     }
 
     @Test func rebuildsAreLimitedAndRemoveNothingEarly() throws {

@@ -130,7 +130,7 @@ final class Node<Machine: StateMachine>: Sendable {
         calls = PeerCalls(security: options.outgoing)
         consistencyCalls = ConsistencyCalls(security: options.outgoing)
         links = PeerLinks(gid: options.gid, ownAddress: options.address, security: options.outgoing, log: log)
-        let space = SpaceGuard(directory, engine, id: id, log: log)
+        let space = SpaceGuard(directory, engine, id: id, shares: options.diskShares, log: log)
         self.space = space
         let metrics = NodeMetrics()
         self.metrics = metrics

@@ -66,6 +66,8 @@ public struct ServeOptions: Sendable {
     package var tuning: EngineTuning = EngineTuning()
     /// This node's share of the machine's cores.
     var cores: Int = 1
+    /// The shard group replicas of a managed host, which share its disk.
+    package var diskShares: Int = 1
 
     package static let heartbeatIntervalDefault: Int = Int(RaftCore.Configuration().heartbeatInterval)
     package static let electionTimeoutDefault: Int = Int(RaftCore.Configuration().electionTimeout)

@@ -36,9 +36,9 @@ package final class SpaceGuard: Sendable {
     let room: DiskRoom
     private let shortages: Mutex<Shortages> = Mutex(Shortages())
 
-    init(_ directory: NodeDirectory, _ engine: any StorageEngine, id: ReplicaID, log: Logger) {
+    init(_ directory: NodeDirectory, _ engine: any StorageEngine, id: ReplicaID, shares: Int, log: Logger) {
         (self.directory, self.engine, self.log) = (directory, engine, log)
-        let gauge = SpaceGauge(headroomBytes: Int(engine.capabilities.headroomBytes))
+        let gauge = SpaceGauge(headroomBytes: Int(engine.capabilities.headroomBytes), shares: shares)
         let lowBytes = UInt64(gauge.floorBytes) - NodeDirectory.reserveBytes
         self.lowBytes = lowBytes
         state = Mutex(State(gauge: gauge))

@@ -41,6 +41,7 @@ package struct SpaceGauge: Sendable {
     private static let rewrittenBytesMax: Int = 32 << 20
 
     package let floorBytes: Int
+    private let shares: Int
     package private(set) var level: SpaceReport.Level = .normal
     /// Negative below the floor.
     package private(set) var usableBytes: Int = SpaceReport.unlimitedBytes
@@ -51,7 +52,11 @@ package struct SpaceGauge: Sendable {
     /// The files are nearly empty, so a short rewrite would return their free pages to the file system.
     package private(set) var wantsRewrite: Bool = false
 
-    package init(headroomBytes: Int) { floorBytes = headroomBytes + Self.recoveryBytes }
+    /// - Parameter shares: the replicas of different groups on this file system. Each needs its headroom, and may spend
+    ///   its budget at the same time as the others.
+    package init(headroomBytes: Int, shares: Int = 1) {
+        (floorBytes, self.shares) = (headroomBytes * shares + Self.recoveryBytes, shares)
+    }
 
     /// The applied Raft log shrinks as the disk fills, so that deletes reuse its space.
     package var retainedLogBytes: Int { max(reliesOnFreePages ? 0 : usableBytes / 4, Self.retainedLogBytesMin) }
@@ -75,7 +80,7 @@ package struct SpaceGauge: Sendable {
         wantsRewrite = reliesOnFreePages && (storage ?? 0) - reusable <= min(Self.rewrittenBytesMax, reusable / 4)
         if !sample.isStalled, usableBytes >= Self.usableBytesMin * (level == .normal ? 1 : 2) {
             (level, normalStorageBytes) = (.normal, storage)
-            let budget = usableBytes / Self.budgetDivisor
+            let budget = usableBytes / Self.budgetDivisor / shares
             return SpaceReport(level, budgetBytes: budget, rowBytesMax: rowBytesMax, applied: applied)
         }
         normalStorageBytes = normalStorageBytes ?? storage

@@ -111,6 +111,7 @@ struct ServeArguments: ParsableArguments {
     func complete(_ options: inout ServeOptions) throws {
         ServerLog.use(logFormat)
         options.joiningAddress = joiningAddress
+        if managed, !options.isController { options.diskShares = nodesPerHost }
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
         sizing.warnIfCacheExceedsMemory(nodesPerHost: nodesPerHost)
         (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)

@@ -8,7 +8,7 @@ extension PlanningRound {
     }
 
     /// Free space that a host needs beyond the size of a new replica.
-    private static let spareBytes: UInt64 = 64 << 20
+    private static let spareBytes: ClosedRange<UInt64> = (64 << 20)...(1_536 << 20)
 
     /// Only groups with data count. One without a leader makes no progress and must not block the others.
     private var mayRebuild: Bool {
@@ -158,8 +158,15 @@ extension PlanningRound {
             let seconds = (failure.time + failure.pause - now + 999) / 1_000
             return "a new replica failed on \(host.address), and is retried in \(seconds) s; see that host's log"
         }
+        if fullHosts.contains(host.id) { return "\(host.address) needs more free disk space" }
         let leader = planner.views[group.gid]?.leader
-        let needed = (leader.map { $0.storageBytes - min($0.storageBytes, $0.reusableBytes) } ?? 0) + Self.spareBytes
+        // A voter on a full disk stops its group's writes, so a new one must not be much fuller than the others.
+        // Reaching the full number of replicas comes first.
+        let isComplete = planner.views[group.gid]?.healthy(group.members).count ?? 0 >= wanted
+        let tightest =
+            (isComplete ? group.members : []).compactMap { planner.report(of: $0.host, now: now)?.freeBytes }.min() ?? 0
+        let spare = min(max(tightest / 2, Self.spareBytes.lowerBound), Self.spareBytes.upperBound)
+        let needed = (leader.map { $0.storageBytes - min($0.storageBytes, $0.reusableBytes) } ?? 0) + spare
         guard planner.contacts[host.id]?.report.freeBytes ?? 0 < needed else { return nil }
         return "\(host.address) needs \(needed >> 20) MiB of free disk space"
     }

@@ -11,6 +11,8 @@ struct PlanningRound {
     let hosts: [HostID: ManagedHost]
     /// The hosts that may receive replicas.
     let usableHosts: [ManagedHost]
+    /// Hosts on which a replica refuses new data.
+    let fullHosts: Set<HostID>
     var plan: ReplicaPlan
     /// Hosts on which a new replica has failed.
     var failedHosts: [HostID] = []
@@ -24,6 +26,8 @@ struct PlanningRound {
         (self.planner, self.map, self.statuses, self.now) = (planner, map, statuses, now)
         plan = ReplicaPlan(registry: registry)
         hosts = Dictionary(registry.hosts.map { ($0.id, $0) }) { first, _ in first }
+        let short = Set(statuses.values.joined().filter(\.isShortOfSpace).map(\.address))
+        fullHosts = Set(registry.groups.flatMap(\.replicas).filter { short.contains($0.address) }.compactMap(\.host))
         usableHosts = registry.hosts.filter { $0.state == .active && planner.report(of: $0.id, now: now) != nil }
     }
 
