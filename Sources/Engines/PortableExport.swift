@@ -71,20 +71,33 @@ enum PortableExport {
     static func write(
         _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String, beside pace: LoadPace? = nil
     ) throws(EngineError) -> FamilyManifest {
+        let needsSync = (pace ?? LoadPace()).exportSyncRule()
+        return try split(family, of: snapshot) { (chunk) throws(EngineError) in
+            try writeFile("\(directory)/\(chunk.name)", chunk.bytes, sync: needsSync(chunk.rowBytesSoFar))
+        }
+    }
+
+    typealias Chunk = (name: String, bytes: [UInt8], firstKey: [UInt8], rowBytesSoFar: UInt64)
+
+    /// Passes the family's chunks to `take`, in order.
+    static func split(_ family: FamilyID, of snapshot: any ReadSnapshot, _ take: (Chunk) throws(EngineError) -> Void)
+        throws(EngineError) -> FamilyManifest
+    {
         var tally = FamilyTally()
         var files: [FamilyManifest.File] = []
-        let needsSync = (pace ?? LoadPace()).exportSyncRule()
+        var firstKey: [UInt8] = []
         var builder = ChunkBuilder()
         func finishFile() throws(EngineError) {
             guard !builder.isEmpty else { return }
             let bytes = builder.finish()
             let name = "\(files.count).chunk"
-            try writeFile("\(directory)/\(name)", bytes, sync: needsSync(tally.bytes))
+            try take((name, bytes, firstKey, tally.bytes))
             files.append(.init(name: name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes)))
         }
         let cursor = try snapshot.cursor(family, lower: [], upper: nil, reverse: false)
         while true {
             let isInOrder = try cursor.next { key, value in
+                if builder.isEmpty { firstKey = Array(key) }
                 builder.add(key: key, value: value)
                 return tally.add(key: key, value: value)
             }

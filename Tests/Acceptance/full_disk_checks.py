@@ -1,11 +1,12 @@
 """Deleting keys frees a disk that Flotilla has filled, without a restart."""
 
 import os
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
-from harness import MIXED, require, wait_for
-from small_disks import small_disks
+from harness import MIXED, Cluster, Node, free_ports, own_mounts, require, wait_for
+from small_disks import SmallDisks, small_disks
 
 SLOW = "it fills a disk"
 
@@ -74,3 +75,39 @@ def full_disk_is_freed_by_expiry(engine):
     with small_disks(engine, [60, 60, 60]) as disks:
         disks.fill("key", 20_000, "PX", 8_000)
         disks.require_recovery(25)
+
+
+@check(MIXED, slow=SLOW)
+def full_disk_still_exports_backups_snapshots_and_shards(engine):
+    own_mounts()
+    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]) as cluster:
+        source = cluster.group(100)[0]
+        os.mkdir(source.directory)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "tmpfs", source.directory], check=True)
+        try:
+            disks = SmallDisks(cluster.up())
+            disks.run([("SET", f"key{number}", os.urandom(100_000)) for number in range(300)])
+            cluster.run("group", "compact", "--gid", "100", "--force")
+            disks.leave_free(source, 2)
+            (hashes,) = cluster.hashes(100)
+
+            cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
+            cluster.run("snapshot", "verify", f"{cluster.path}/backup")
+
+            cluster.addresses[100].append(f"127.0.0.1:{free_ports(1)[0]}")
+            cluster.resp_ports = {}
+            cluster.nodes.append(member := Node(cluster, 100, 1, engine))
+            member.start()
+            wait_for("the new node", lambda: "not a member" in member.log_text())
+            cluster.run("group", "member", "add", "1", member.address, "--gid", "100")
+            require(source.log_text().count("exporting without files") >= 2, "the disk had space for the exports")
+            cluster.wait_replicas_agree(100, 2)
+
+            # Otherwise the member with space would export the shard.
+            wait_for("its removal", lambda: cluster.cli("group", "member", "remove", "1", "--gid", "100")[0] == 0)
+            member.kill()
+            cluster.run("controller", "move", "0", "101", "--wait")
+            require(cluster.hashes(101) == [hashes], "the migrated shard differs")
+        finally:
+            source.kill()
+            subprocess.run(["umount", source.directory], check=False)

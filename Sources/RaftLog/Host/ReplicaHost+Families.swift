@@ -27,18 +27,39 @@ extension ReplicaHost {
     ) throws(EngineError) -> ExportedSnapshot {
         let snapshot = if let checkpoint { checkpoint } else { try engine.snapshot() }
         defer { if checkpoint == nil { snapshot.close() } }
-        let (header, physical) = try SnapshotHeader.read(layout, in: snapshot)
-        if let member {
-            exported.withLock { $0.latest[member]?.position = header.applied.position }
-            leave([.snapshotStarted(to: member, header.applied.position)])
-            observe(.snapshotSending(to: member, position: header.applied.position))
-        }
+        let (header, physical) = try beginExport(for: member, of: snapshot)
         var exported = ExportedSnapshot(header: header, manifests: [])
         for (number, family) in physical.enumerated() {
             exported.manifests.append(
                 try export(family, from: snapshot, formats: formats, to: "\(directory)/\(number)"))
         }
         return exported
+    }
+
+    /// Exports the group without files. The result owns the checkpoint.
+    package func streamSnapshot(for member: ReplicaID?, from checkpoint: (any ReadSnapshot)?) throws(EngineError)
+        -> (header: SnapshotHeader, stream: StreamedExport)
+    {
+        do throws(EngineError) {
+            let snapshot = if let checkpoint { checkpoint } else { try engine.snapshot() }
+            let (header, physical) = try beginExport(for: member, of: snapshot)
+            return (header, try StreamedExport(physical, of: snapshot))
+        } catch {
+            noteDamage(error)
+            throw error
+        }
+    }
+
+    private func beginExport(for member: ReplicaID?, of snapshot: any ReadSnapshot) throws(EngineError) -> (
+        SnapshotHeader, [FamilyID]
+    ) {
+        let (header, physical) = try SnapshotHeader.read(layout, in: snapshot)
+        if let member {
+            exported.withLock { $0.latest[member]?.position = header.applied.position }
+            leave([.snapshotStarted(to: member, header.applied.position)])
+            observe(.snapshotSending(to: member, position: header.applied.position))
+        }
+        return (header, physical)
     }
 
     /// Exports one family into a new directory, in the best form that `formats` holds.

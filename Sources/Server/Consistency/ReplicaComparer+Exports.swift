@@ -57,12 +57,15 @@ extension ReplicaComparer: ExportVerifier {
                     try SnapshotHeader.read(node.layout, in: snapshot).header)
                 let families: [FamilyID] = try header.families.compactMap { try node.layout.family($0, in: snapshot) }
                 let bytes: UInt64 = try families.reduce(0) { try $0 + node.engine.statistics(of: $1).bytes }
-                let promise: DiskRoom.Promise = try node.promiseRoom(for: "an export of \(request.scope)", bytes)
+                guard let promise = try? node.promiseRoom(for: "an export of \(request.scope)", bytes) else {
+                    let stream = try StreamedExport(families, of: snapshot)
+                    return .init(header: header.encoded, manifests: stream.manifests, stream: stream)
+                }
                 defer { withExtendedLifetime(promise) {} }
                 let manifests: [FamilyManifest] = try families.enumerated().map {
                     try host.export($1, from: snapshot, formats: formats, to: "\(directory)/\($0)")
                 }
-                return (header.encoded, manifests)
+                return .init(header: header.encoded, manifests: manifests)
             }
         }
         if request.isTrusted, node.integrity.marks.unverifiedAt == nil {
@@ -95,8 +98,13 @@ extension ReplicaComparer: ExportVerifier {
         at index: LogIndex, _ export: (any ReadSnapshot) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         let snapshot: any ReadSnapshot = try await witness.claimCheckpoint(at: index)
-        defer { snapshot.close() }
-        do { return try await export(snapshot) } catch let error as EngineError where error.isDamage {
+        var isStreamed = false
+        defer { if !isStreamed { snapshot.close() } }
+        do {
+            let offer = try await export(snapshot)
+            isStreamed = offer.isStreamed
+            return offer
+        } catch let error as EngineError where error.isDamage {
             node.host?.noteDamage(error)
             throw KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
         }

@@ -116,12 +116,9 @@ extension Node: ReplicaTransport {
             }
             return try await verifier.verifiedExport(for: member.id) { [self] checkpoint in
                 try await exports.open(in: directory.staging) { [self] directory, _ in
-                    let promise = try promiseRoomForSnapshot()
-                    defer { withExtendedLifetime(promise) {} }
-                    let made = try host.exportSnapshot(
-                        for: member.id, formats: formats, to: directory, from: checkpoint)
+                    let contents = try export(for: member.id, of: host, formats, to: directory, from: checkpoint)
                     try checkReceiver()
-                    return (made.header.encodedAsVersion2, made.manifests)
+                    return contents
                 }
             }
         case .shard(let shard, let isWhole): return try await openShard(shard, isWhole)
@@ -154,20 +151,35 @@ extension Node: ReplicaTransport {
         if leads { try await read { _ in } }
         var export = try await verifier.verifiedExport(for: nil) { [self] checkpoint in
             try await exports.open(in: directory.staging) { [self] directory, _ in
-                let promise = try promiseRoomForCopy()
-                defer { withExtendedLifetime(promise) {} }
-                let made = try host.exportSnapshot(
-                    for: nil, formats: [ChunkFormat.portable], to: directory, from: checkpoint)
+                let contents = try self.export(
+                    for: nil, of: host, [ChunkFormat.portable], to: directory, from: checkpoint)
                 try checkReceiver()
-                return (made.header.encodedAsVersion2, made.manifests)
+                return contents
             }
         }
         export.source = .init(id: options.id, engine: engine.kind.rawValue, leads: leads)
         return export
     }
 
-    /// A snapshot lies on this node's disk until it has been read. Whoever waits for it has no other way to catch up, so what
-    /// the reserve could hold is tried on any disk.
+    /// - Parameter member: `nil` for a backup.
+    private func export(
+        for member: ReplicaID?, of host: ReplicaHost<Machine>, _ formats: [String], to directory: String,
+        from checkpoint: (any ReadSnapshot)?
+    ) throws -> ExportDesk.Contents {
+        let promise: DiskRoom.Promise
+        do {
+            promise = try member == nil ? promiseRoomForCopy() : promiseRoomForSnapshot()
+        } catch let error as KvError where error.code == .noSpace {
+            log.info("exporting without files: \(error.message)")
+            let (header, stream) = try host.streamSnapshot(for: member, from: checkpoint)
+            return .init(header: header.encodedAsVersion2, manifests: stream.manifests, stream: stream)
+        }
+        defer { withExtendedLifetime(promise) {} }
+        let made = try host.exportSnapshot(for: member, formats: formats, to: directory, from: checkpoint)
+        return .init(header: made.header.encodedAsVersion2, manifests: made.manifests)
+    }
+
+    /// A snapshot lies on this node's disk until it has been read.
     private func promiseRoomForSnapshot() throws -> DiskRoom.Promise {
         let statistics = try engine.statistics()
         // What the files hold is more than what is alive in them, and quickly known.
@@ -180,9 +192,6 @@ extension Node: ReplicaTransport {
         defer { snapshot.close() }
         let needed = try SnapshotHeader.read(layout, in: snapshot).families.reduce(UInt64(0)) {
             try $0.addingClamped(engine.statistics(of: $1).bytes)
-        }
-        guard needed > NodeDirectory.reserveBytes else {
-            return space.room.promise { ((), min(needed, $0)) }.promise
         }
         return try promiseRoom(for: "a snapshot", needed)
     }

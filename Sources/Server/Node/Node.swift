@@ -142,6 +142,7 @@ final class Node<Machine: StateMachine>: Sendable {
         spaceTask = Task {
             await space.reclaim {
                 exports.removeKept()
+                if let bytes = space.streamCutoffBytes { exports.closeStreams(begunWithFree: bytes) }
                 staging.removeLeftovers(but: [])
             }
         }
@@ -453,6 +454,7 @@ final class Node<Machine: StateMachine>: Sendable {
 
     private func close() {
         compaction.cancel()
+        exports.closeStreams()
         state.withLock { $0.loop }?.stop()
         links.stop()
         spaceTask.cancel()

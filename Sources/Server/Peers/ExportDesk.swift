@@ -11,15 +11,18 @@ internal import Wire
 /// `ExportTable` decides who shares them and when they go.
 ///
 /// An export is made at disk speed and holds no snapshot of the engine afterwards, so a slow receiver costs disk space
-/// and nothing else.
+/// and nothing else. Without space for the files, it is a `StreamedExport` instead.
 final class ExportDesk: Sendable {
     typealias Subject = ExportTable.Subject
     /// Tells in which form a shared export is wanted now. If that changes its maker may give up: it is called again.
     typealias Wanted = @Sendable () -> String?
-    typealias Make =
-        @Sendable (_ directory: String, _ format: @escaping Wanted) throws -> (
-            header: [UInt8], manifests: [FamilyManifest]
-        )
+    typealias Make = @Sendable (_ directory: String, _ format: @escaping Wanted) throws -> Contents
+
+    struct Contents: Sendable {
+        let header: [UInt8]
+        let manifests: [FamilyManifest]
+        var stream: StreamedExport?
+    }
 
     /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB. Larger pieces are copied more often.
     private static let pieceBytes: Int = 240 << 10
@@ -31,6 +34,9 @@ final class ExportDesk: Sendable {
         var directory: String
         var header: [UInt8]
         var manifests: [FamilyManifest]
+        var stream: StreamedExport?
+        /// The free disk space when a stream began.
+        var freeBytes: UInt64?
     }
 
     private struct State {
@@ -94,6 +100,17 @@ final class ExportDesk: Sendable {
     /// Room is short.
     func removeKept() { remove { $0.removeKept() } }
 
+    /// An open snapshot keeps deletes from freeing space.
+    ///
+    /// - Parameter bytes: only streams that began with at least this much free disk space are closed.
+    func closeStreams(begunWithFree bytes: UInt64 = 0) {
+        let open = state.withLock { $0.exports.filter { $1.stream != nil && $1.freeBytes ?? 0 >= bytes } }
+        remove { table in
+            for id in open.keys { table.failed(id) }
+            return Array(open.keys)
+        }
+    }
+
     private func make(_ id: UInt64, in staging: StagingArea, _ make: @escaping Make) async throws -> ExportOffer {
         let wanted: Wanted = { [self] in state.withLock { $0.table.format(of: id) } }
         // Each further round has fewer forms to choose from.
@@ -106,8 +123,11 @@ final class ExportDesk: Sendable {
                 directory = place
                 // Only the export of a migrating shard is shared, and so has a common format.
                 let priority = format == nil ? .low : pacer.pace.priority
-                let (header, manifests) = try await offloadLong(at: priority) { try make(place, wanted) }
-                made = .success(Export(staging: staging, directory: place, header: header, manifests: manifests))
+                let contents = try await offloadLong(at: priority) { try make(place, wanted) }
+                made = .success(
+                    Export(
+                        staging: staging, directory: place, header: contents.header, manifests: contents.manifests,
+                        stream: contents.stream, freeBytes: diskFreeBytes(place)))
             } catch { made = .failure(error) }
             let isOver = state.withLock { state in
                 let form = (try? made.get())?.manifests.first?.format ?? format
@@ -123,7 +143,8 @@ final class ExportDesk: Sendable {
             }
             if isOver, case .success(let export) = made {
                 expire(id)
-                return ExportOffer(id: id, header: export.header, manifests: export.manifests)
+                return ExportOffer(
+                    id: id, header: export.header, manifests: export.manifests, isStreamed: export.stream != nil)
             }
             if isOver, case .failure(let error) = made {
                 if let directory { staging.removeSoon(directory) }
@@ -154,7 +175,10 @@ final class ExportDesk: Sendable {
 
     private func remove(_ choose: (inout ExportTable) -> [UInt64]) {
         let gone = state.withLock { state in choose(&state.table).compactMap { state.exports.removeValue(forKey: $0) } }
-        for export in gone { export.staging.removeSoon(export.directory) }
+        for export in gone {
+            export.stream?.close()
+            export.staging.removeSoon(export.directory)
+        }
     }
 
     /// A part of one file of an export.
@@ -169,26 +193,37 @@ final class ExportDesk: Sendable {
 
     /// Sends a part of one file, piece by piece.
     func read(_ part: Part, _ send: @escaping ExportPieceFrame.Sink) async throws {
-        let path = state.withLock { state -> String? in
+        let found = state.withLock { state -> (String, StreamedExport?)? in
             guard let export = state.exports[part.id], export.manifests.indices.contains(part.family) else {
                 return nil
             }
             let files = export.manifests[part.family].files
             guard files.indices.contains(part.file) else { return nil }
             guard state.table.beginRead(part.id) else { return nil }
-            return "\(export.directory)/\(part.family)/\(files[part.file].name)"
+            return ("\(export.directory)/\(part.family)/\(files[part.file].name)", export.stream)
         }
-        guard let path else { throw KvError(.notFound, "no such export, or no such file in it") }
+        guard let (path, stream) = found else { throw KvError(.notFound, "no such export, or no such file in it") }
         defer {
             state.withLock { $0.table.endRead(part.id, now: HostClock.monotonic()) }
         }
         // A write waits for the reader to make room. A reader that is slow on purpose asks for little at a time.
         try await withIdleDeadline(Self.stallMax) { [self] pulse in
-            let file = try FilePieces(reading: path, from: part.offset)
+            let file = stream == nil ? try FilePieces(reading: path, from: part.offset) : nil
+            var chunk: ArraySlice<UInt8> = []
+            if let stream {
+                guard let bytes = try await offload({ try stream.chunk(part.file, ofFamily: part.family) }) else {
+                    throw KvError(.notFound, "the export was closed")
+                }
+                chunk = bytes.dropFirst(Int(clamping: part.offset))
+            }
             var left = part.length == 0 ? UInt64.max : part.length
             while left > 0 {
-                let piece = try ExportPieceFrame(capacity: Int(min(UInt64(Self.pieceBytes), left))) {
-                    try file.read(into: $0)
+                let piece = try ExportPieceFrame(capacity: Int(min(UInt64(Self.pieceBytes), left))) { buffer in
+                    if let count = try file?.read(into: buffer) { return count }
+                    let next = chunk.prefix(buffer.count)
+                    chunk = chunk.dropFirst(next.count)
+                    next.withUnsafeBytes { buffer.copyMemory(from: $0) }
+                    return next.count
                 }
                 let count = piece.data.count
                 guard count > 0 else { break }
@@ -219,6 +254,8 @@ struct ExportOffer: Sendable {
     var header: [UInt8]
     /// One for each family.
     var manifests: [FamilyManifest]
+    /// The export has taken over the engine snapshot from which it was made.
+    var isStreamed: Bool = false
     /// Of a copy only.
     var source: Source?
     /// Of a Raft snapshot: no second replica has confirmed its content.

@@ -58,6 +58,9 @@ package final class SpaceGuard: Sendable {
 
     var hasRoom: Bool { Self.room(directory, beside: lowBytes).map { $0 > 0 } ?? true }
 
+    /// While the recovery space is in use, a streamed export may cost 4 MiB of it.
+    var streamCutoffBytes: UInt64? { gauge.level >= .deletesOnly ? directory.freeBytes.map { $0 + (4 << 20) } : nil }
+
     private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
         directory.freeBytes.map { $0 - min($0, lowBytes) }
     }

@@ -150,7 +150,8 @@ extension ControllerMonitor: ExportVerifier {
         if let receiver { node.host?.retainLog(for: receiver) }
         node.host?.expedite()
         let snapshot: any ReadSnapshot = try node.engine.snapshot()
-        defer { snapshot.close() }
+        var isStreamed = false
+        defer { if !isStreamed { snapshot.close() } }
         let own: ControllerReplicaState? = try await offload { [node] in
             try ControllerReplicaState(node.layout, in: snapshot)
         }
@@ -169,6 +170,10 @@ extension ControllerMonitor: ExportVerifier {
             if members.isEmpty { break }
             try await Task.sleep(for: .milliseconds(Self.retryDelay))
         }
-        return try await export(snapshot)
+
+        let offer = try await export(snapshot)
+        isStreamed = offer.isStreamed
+        return offer
+
     }
 }
