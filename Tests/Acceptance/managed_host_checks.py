@@ -96,10 +96,14 @@ def managed_hosts_rebuild_damaged_directories_and_refuse_copies(engine):
         first.crash()
         require_refusal(first.refusal("--data-dir", copy), 64, f"belongs to the host {third.address}")
         shutil.rmtree(first.directory)
+        # Only the other hosts can tell it of its cluster.
+        cluster.join = first.address
         first.start()
         require_refusal(cluster.cli("init", "--timeout", "30"), 1, "already initialized")
         cluster.wait_placed(lambda _: old_id not in str(cluster.overview()))
         second.crash()
+        alone = cluster.cli("start", "--listen", second.address, "--data-dir", f"{cluster.path}/empty")
+        require_refusal(alone, 64, "belongs to the cluster of")
         require_pairs(cluster)
 
 

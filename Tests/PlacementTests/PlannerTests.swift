@@ -138,6 +138,10 @@ import Testing
     @Test func oneReplicaOfAGroupAndOfAHostConvertsAtATime() {
         var cluster = ModelCluster(hosts: 3)
         cluster.converting = Set(cluster.replicas.map(\.name))
+        cluster.freeBytes = ["h0": 0, "h1": 0, "h2": 0]
+        cluster.run(3)
+        #expect(cluster.registry.groups.allSatisfy { $0.restarting == nil } && cluster.waits.contains("disk space"))
+        cluster.freeBytes = [:]
         for _ in 0..<6 {
             cluster.run(3)
             let stopped = cluster.registry.groups.compactMap { $0[replica: $0.restarting] }

@@ -14,6 +14,9 @@ struct ClusterContact {
     var changedAt: UInt64 = 0
     /// Hosts that have called before `init`.
     var callers: Set<String> = []
+    /// A host whose cluster includes this address, although this host has initialized itself.
+    var claimedBy: String?
+    var isAnnouncing: Bool = false
     /// These keep messages from being logged repeatedly.
     var refusedBy: Set<String> = []
     var hasLoggedWait: Bool = false
@@ -27,8 +30,16 @@ extension HostAgent {
     private static let busyTime: UInt64 = 3_000
     private static let peersAskedMax: Int = 8
 
-    func identify(to caller: String? = nil) -> HostIdentity {
-        if let caller, registry == nil, contact.callers.count < HostRegistry.hostsMax, Address(toCall: caller) != nil {
+    func identify(_ request: IdentifyRequest = IdentifyRequest()) -> HostIdentity {
+        if let expected = request.expectedCluster, let registry, registry.id != expected, options.initializesItself,
+            registry.hosts.count == 1
+        {
+            contact.claimedBy = request.caller
+            reportWakeup.signal()
+        }
+        if let caller = request.caller, registry == nil, contact.callers.count < HostRegistry.hostsMax,
+            Address(toCall: caller) != nil
+        {
             contact.callers.insert(caller)
         }
         return HostIdentity(
@@ -67,13 +78,19 @@ extension HostAgent {
         guard let registry, let foreign = others.first(where: { $0.registry != nil }),
             !others.contains(where: { $0.registry?.id == registry.id })
         else { return }
-        throw ServeError(
-            "\(directory.path) belongs to another cluster than \(foreign.address); correct --join, or give an empty "
-                + "--data-dir", exitCode: 64)
+        let message = "\(directory.path) belongs to another cluster than \(foreign.address); correct --join"
+        // The host's own controller has confirmed the directory.
+        guard contact.isCurrent else { throw ServeError(message, exitCode: 64) }
+        log.warning("\(message)")
     }
 
     func keepContact() async throws {
         while !Task.isCancelled {
+            if let other = contact.claimedBy {
+                throw ServeError(
+                    "\(options.address) belongs to the cluster of \(other), but \(directory.path) does not; start with the "
+                        + "original --data-dir, or with an empty one and --join \(other)", exitCode: 64)
+            }
             if registry != nil { try await report(isStarting: false) }
             if !contact.isCurrent { try await fetchRegistry() }
             let isBusy = !contact.isCurrent || monotonicTime() < contact.changedAt + Self.busyTime
@@ -97,6 +114,17 @@ extension HostAgent {
         if let rejection = response?.rejection { throw Self.rejected(rejection) }
         contact.isCurrent = true
         if let newer = response?.registry { follow(newer) }
+        let present = registry.hosts.filter { $0.state != .removed }.map(\.address)
+        announce(to: (response?.silent ?? []) + options.join.filter { !present.contains($0) })
+    }
+
+    /// A wiped host whose `--join` names no other member learns of its cluster only when it is called.
+    private func announce(to addresses: [String]) {
+        guard !addresses.isEmpty, !exchange(&contact.isAnnouncing, with: true) else { return }
+        Task {
+            _ = await askPeers(addresses)
+            contact.isAnnouncing = false
+        }
     }
 
     private static func rejected(_ reason: String) -> ServeError {
@@ -152,7 +180,8 @@ extension HostAgent {
 
     private func ask(_ address: String) async -> HostIdentity? {
         do {
-            let request = IdentifyRequest(caller: options.address)
+            let isMember = registry?.hosts.contains { $0.address == address && $0.state != .removed } == true
+            let request = IdentifyRequest(caller: options.address, expectedCluster: isMember ? registry?.id : nil)
             return try await peers.send(HostRPC.identify, request, to: address, timeout: .seconds(1))
         } catch {
             if error.code != .unavailable, contact.refusedBy.insert(address).inserted {

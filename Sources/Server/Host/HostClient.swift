@@ -4,6 +4,8 @@ package import FlotillaPlacement
 struct IdentifyRequest: Codable, Sendable {
     /// The caller's address, so that `init` also finds hosts that are in no `--join` list.
     var caller: String?
+    /// The caller's `HostRegistry.id`, if that registry has a host at the called address.
+    var expectedCluster: String?
 }
 
 struct HostIdentity: Codable, Sendable {

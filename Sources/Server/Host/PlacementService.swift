@@ -14,6 +14,8 @@ package final class PlacementService: ControllerExtension {
     private static let idleInterval: Duration = .seconds(6)
     /// Rounds slow down if the registry has not changed for this many milliseconds.
     private static let busyTime: UInt64 = 10_000
+    /// Milliseconds after which a host has missed a report.
+    private static let lateTime: UInt64 = 2_500
 
     private struct State {
         var term: UInt64?
@@ -125,7 +127,13 @@ package final class PlacementService: ControllerExtension {
         } else if hasNews {
             wakeup.signal()
         }
-        return ReportResponse(registry: registry.revision == report.revision ? nil : registry)
+        let silent = state.withLock { state in
+            registry.hosts.filter {
+                $0.state != .removed && state.planner.silence(of: $0.id, now: monotonicTime()) > Self.lateTime
+            }
+        }
+        return ReportResponse(
+            registry: registry.revision == report.revision ? nil : registry, silent: silent.map(\.address))
     }
 
     private func readOrSeed(_ seed: HostRegistry?) async throws -> HostRegistry? {

@@ -98,6 +98,7 @@ struct HostCommand: AsyncParsableCommand {
     struct ConvertReplica: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "convert-replica", shouldDisplay: false)
+        private static let reserveBytesMax: UInt64 = 2 << 30
 
         @Argument(transform: ArgumentText.path) var directory: String
         @Argument var engine: EngineKind?
@@ -108,10 +109,19 @@ struct HostCommand: AsyncParsableCommand {
                 await signals.wait()
                 ProcessEnd.now(Exit.failed.rawValue)
             }
+            if engine != nil { Task { try await guardDiskSpace() } }
             do { try await offload { try EngineConversion(directory).run(to: engine) } } catch {
                 try StandardOutput.writeLine("\(error)")
                 throw Exit.failed
             }
+        }
+
+        /// Compressed data can grow beyond the planner's estimate, and other replicas share the disk.
+        private func guardDiskSpace() async throws {
+            let reserve = min((diskFreeBytes(directory) ?? 0) / 4, Self.reserveBytesMax)
+            while diskFreeBytes(directory) ?? .max >= reserve { try await Task.sleep(for: .milliseconds(20)) }
+            try? StandardOutput.writeLine("the disk became nearly full; free space and restart the host")
+            ProcessEnd.now(Exit.failed.rawValue)
         }
     }
 }

@@ -13,7 +13,7 @@ struct InitCommand: AsyncParsableCommand {
         commandName: "init", abstract: "Create a cluster from started hosts. Run it once.",
         discussion: """
             It waits up to --timeout for every host in --join, and then until the cluster serves. Interrupting the \
-            second wait does not stop the cluster.
+            second wait does not stop the cluster, but skips --enable-auth.
 
             Example: flotilla init --endpoints db1:5000 --enable-auth
             """)
@@ -56,6 +56,11 @@ struct InitCommand: AsyncParsableCommand {
             throw ValidationError("--enable-auth needs a client certificate; give --certs-dir.")
         }
         if let location = request.from { note("verifying and restoring \(location)") }
+        if enableAuth {
+            note(
+                "authentication is enabled last; if init ends early, use `flotilla user add` and `flotilla auth enable`"
+            )
+        }
         try await initialize()
         let listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }

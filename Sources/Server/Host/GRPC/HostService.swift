@@ -5,7 +5,7 @@ struct HostService: RegistrableRPCService {
     let agent: HostAgent
 
     func registerMethods(with router: inout RPCRouter<some ServerTransport>) {
-        HostRPC.identify.serve(with: &router) { await agent.identify(to: $0.caller) }
+        HostRPC.identify.serve(with: &router) { await agent.identify($0) }
         HostRPC.claim.serve(with: &router) {
             try await agent.join($0)
             return NoContent()

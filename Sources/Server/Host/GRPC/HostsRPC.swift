@@ -73,4 +73,6 @@ struct ReportResponse: Codable, Sendable {
     var registry: HostRegistry?
     /// Why the host must stop.
     var rejection: String?
+    /// The addresses of hosts that have missed a report.
+    var silent: [String] = []
 }

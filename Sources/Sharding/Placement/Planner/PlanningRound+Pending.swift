@@ -35,6 +35,9 @@ extension PlanningRound {
 
     private mutating func explainMissingLeader(of group: ManagedGroup) {
         guard let first = group.replicas.first, first.state == .initial || first.state == .restoring else {
+            if let full = group.members.first(where: { $0.host.map(fullHosts.contains) == true }) {
+                return wait(group.name, "it has no leader; free disk space on \(place(of: full))")
+            }
             return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla group recover`")
         }
         let text = "\(first.state == .initial ? "starting" : "restoring") on \(place(of: first))"
@@ -124,6 +127,10 @@ extension PlanningRound {
             return true
         }
         if view[replica.id] == nil { request(.add(id: replica.id, address: replica.address), view) }
+        if status.isShortOfSpace {
+            wait(group.name, "\(text): its disk is nearly full; free space, or drain that host")
+            return true
+        }
         let total = view.leader.storageBytes >> 20
         let progress = total > 0 ? ", \(min(status.storageBytes >> 20, total)) of about \(total) MiB" : ""
         note(group.name, "\(text): catching up\(progress)")

@@ -31,6 +31,13 @@ extension PlanningRound {
         for group in groups {
             let healthy = planner.views[group.gid]?.healthy(group.members) ?? []
             let unhealthy = group.members.filter { !healthy.contains($0) }
+            for replica in group.members {
+                guard let report = report(of: replica), report.condition == .running else { continue }
+                if let problem = report.problem { wait(group.name, "on \(place(of: replica)), \(problem)") }
+                if report.restart == .convert, group.members.count < wanted {
+                    wait(group.name, "the conversion on \(place(of: replica)) needs all \(wanted) replicas")
+                }
+            }
             if let lost = group.members.first(where: isLost) {
                 needs.append((.replaceLost, healthy.count, group, lost))
             } else if let replica = group[replica: group.restarting] {
@@ -121,6 +128,15 @@ extension PlanningRound {
     /// One replica of a group, and one of a host, restarts at a time.
     mutating func permitRestart(in group: ManagedGroup) {
         for replica in group.members where report(of: replica)?.restart != nil {
+            // The new engine's files, and one shard in transit.
+            let needed =
+                2 * (statuses[group.gid]?.first { $0.id == replica.id }?.storageBytes ?? 0) + Self.spareBytes.lowerBound
+            if report(of: replica)?.restart == .convert,
+                planner.report(of: replica.host, now: now)?.freeBytes ?? 0 < needed
+            {
+                wait(group.name, "the conversion on \(place(of: replica)) needs \(needed >> 20) MiB of free disk space")
+                continue
+            }
             let isHostBusy = registry.groups.contains { $0[replica: $0.restarting]?.host == replica.host }
             guard !isHostBusy, map.moves.isEmpty, plan.joining.isEmpty else {
                 note(group.name, "the restart of the replica on \(place(of: replica)) is queued")

@@ -51,7 +51,7 @@ package struct ReplicaPlanner: Sendable {
         host.flatMap { contacts[$0] }.flatMap { now < $0.time + timing.hostTimeout ? $0.report : nil }
     }
 
-    func silence(of host: HostID, now: UInt64) -> UInt64 { now - min(now, contacts[host]?.time ?? startedAt) }
+    package func silence(of host: HostID, now: UInt64) -> UInt64 { now - min(now, contacts[host]?.time ?? startedAt) }
 
     package func addresses(in registry: HostRegistry) -> [String] {
         Set(registry.groups.flatMap { $0.addresses + (memberAddresses[$0.gid] ?? []) }).sorted()
