@@ -80,17 +80,17 @@ def full_disk_is_freed_by_expiry(engine):
 @check(MIXED, slow=SLOW)
 def full_disk_still_exports_backups_snapshots_and_shards(engine):
     own_mounts()
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]) as cluster:
+    with Cluster(engine, replicas=1, controllers=1, shards=1, retain=2, resp=["--resp-proxy"]) as cluster:
         source = cluster.group(100)[0]
         os.mkdir(source.directory)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=300m", "tmpfs", source.directory], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", source.directory], check=True)
         try:
             disks = SmallDisks(cluster.up())
-            disks.run([("SET", f"key{number}", os.urandom(100_000)) for number in range(300)])
+            disks.run([("SET", f"key{number}", os.urandom(100_000)) for number in range(500)])
             cluster.run("group", "compact", "--gid", "100", "--force")
-            disks.leave_free(source, 2)
             (hashes,) = cluster.hashes(100)
 
+            disks.leave_free(source, 0)
             cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
             cluster.run("snapshot", "verify", f"{cluster.path}/backup")
 
@@ -99,6 +99,7 @@ def full_disk_still_exports_backups_snapshots_and_shards(engine):
             cluster.nodes.append(member := Node(cluster, 100, 1, engine))
             member.start()
             wait_for("the new node", lambda: "not a member" in member.log_text())
+            disks.leave_free(source, 0)
             cluster.run("group", "member", "add", "1", member.address, "--gid", "100")
             require(source.log_text().count("exporting without files") >= 2, "the disk had space for the exports")
             cluster.wait_replicas_agree(100, 2)
@@ -106,6 +107,7 @@ def full_disk_still_exports_backups_snapshots_and_shards(engine):
             # Otherwise the member with space would export the shard.
             wait_for("its removal", lambda: cluster.cli("group", "member", "remove", "1", "--gid", "100")[0] == 0)
             member.kill()
+            disks.leave_free(source, 0)
             cluster.run("controller", "move", "0", "101", "--wait")
             require(cluster.hashes(101) == [hashes], "the migrated shard differs")
         finally:

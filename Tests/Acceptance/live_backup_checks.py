@@ -378,7 +378,7 @@ def a_backup_goes_on_when_a_leader_dies(engine):
 
 
 @check(["rocksdb"], slow="it fills a disk")
-def a_copy_that_does_not_fit_is_refused(engine):
+def a_copy_needs_space_only_at_its_destination(engine):
     own_mounts()
     with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1) as cluster:
         node = cluster.group(100)[0]
@@ -399,10 +399,11 @@ def a_copy_that_does_not_fit_is_refused(engine):
                 cluster.run("kv", "put", f"key{number}", "-", stdin=value.encode())
                 out = os.path.join(cluster.path, f"saved-{number}")
                 code, _, err = save(cluster, node.address, out)
-                if code != 0:
+                require(code == 0, f"exit {code}: {err}")
+                if "exporting without files" in node.log_text():
                     break
-            require(code == 1 and "a copy needs about" in err, f"no room there: exit {code}: {err}")
-            require(not os.path.exists(out), "a refused save left something")
+            require("exporting without files" in node.log_text(), "every copy fitted on the node's disk")
+            require(values(cluster, out) == {f"key{n}": value for n in range(number + 1)}, "the streamed copy differs")
             cluster.run("kv", "put", "after", "v")
         finally:
             node.kill()
