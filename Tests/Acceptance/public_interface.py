@@ -54,7 +54,8 @@ DASHBOARD_ROUTES = [
 NODE_ROUTES = ["GET /metrics", "GET /healthz", "GET /readyz"]
 ERAFT_PROGRAMS = ["shardctrlerserver", "shardctrlerclient", "shardkvserver", "shardkvclient", "dashboard-server"]
 # Their Codable types are messages between the processes of one build.
-PRIVATE_JSON = re.compile(r"Simulator|flotilla-sim|Supervision|EngineBench/(Measuring|Running)|ReadProgress")
+PRIVATE_JSON = re.compile(
+    r"Server/Host/Backup|Simulator|flotilla-sim|Supervision|EngineBench/(Measuring|Running)|ReadProgress")
 
 
 def recorded() -> set[str]:

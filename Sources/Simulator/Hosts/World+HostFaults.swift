@@ -14,7 +14,9 @@ extension World {
         for flapping in machines where flapping.isFlapping { try cutPower(of: flapping, for: delay(1_500)) }
         let (id, zone) = (machine.report.id, machine.report.zone)
         let zoneMachines = machines.filter { $0.report.zone == zone }
-        switch Int.random(in: 0..<12, using: &random) {
+        // Few moments allow the loss of a zone, so a third of the runs take the first one.
+        let losesZone = options.seed % 3 == 0 && report.zonesLost == 0 && canLose(zoneMachines)
+        switch losesZone ? 7 : Int.random(in: 0..<12, using: &random) {
         case 0: try cutPower(of: machine, for: delay(6_000))
         case 1: for other in machines { other.isFlapping = other === machine && !other.isFlapping }
         case 2: for other in zoneMachines { try cutPower(of: other, for: 4_000) }
