@@ -8,6 +8,9 @@ internal import Keyspace
 /// Every host in a `--join` list must respond and belong to no cluster. One durable write then decides between
 /// concurrent commands: on the host with the lowest ID, or on an adopted controller.
 struct ClusterInitializer: Sendable {
+    /// Milliseconds within which a running cluster calls a wiped host.
+    private static let rejoinTime: UInt64 = 7_000
+
     let own: HostIdentity
     let options: HostOptions
     let peers: StatusClient
@@ -19,7 +22,13 @@ struct ClusterInitializer: Sendable {
     /// Returns the first registry. The other hosts fetch it from their peers.
     func run(_ request: InitRequest) async throws -> HostRegistry {
         if let problem = request.settings().problem { throw KvError(.invalidArgument, problem) }
-        let hosts = try await discover()
+        var hosts = try await discover()
+        if hosts.allSatisfy({ $0.registry == nil }), let uptime = hosts.map(\.uptimeMilliseconds).min(),
+            uptime < Self.rejoinTime
+        {
+            try await Task.sleep(for: .milliseconds(Self.rejoinTime - uptime))
+            hosts = try await discover()
+        }
         for host in hosts {
             guard let existing = host.registry else { continue }
             guard existing.id == request.id else { throw Self.alreadyInitialized(host.address) }
@@ -69,7 +78,7 @@ struct ClusterInitializer: Sendable {
             for address in next.sorted() {
                 do {
                     let host = try await peers.send(HostRPC.identify, IdentifyRequest(), to: address)
-                    if !found.contains(where: { $0.processID == host.processID }) { found.append(host) }
+                    found = found.filter { $0.processID != host.processID } + [host]
                 } catch { failures[address] = error.message }
             }
         }

@@ -43,7 +43,8 @@ extension HostAgent {
             contact.callers.insert(caller)
         }
         return HostIdentity(
-            id: id, address: options.address, zone: options.zone, processID: processID, join: options.join,
+            id: id, address: options.address, zone: options.zone, processID: processID,
+            uptimeMilliseconds: monotonicTime() - startedAt, join: options.join,
             callers: contact.callers.sorted(), registry: registry)
     }
 

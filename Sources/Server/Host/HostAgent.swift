@@ -15,6 +15,7 @@ package actor HostAgent {
     let log: Logger
     let peers: StatusClient
     let processID: String = randomID()
+    let startedAt: UInt64 = monotonicTime()
     /// End the pauses of the two loops.
     let supervisionWakeup: Wakeup = Wakeup()
     let reportWakeup: Wakeup = Wakeup()

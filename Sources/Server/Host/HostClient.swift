@@ -14,6 +14,7 @@ struct HostIdentity: Codable, Sendable {
     let zone: String
     /// Differs between two processes on copies of one directory.
     let processID: String
+    let uptimeMilliseconds: UInt64
     let join: [String]
     let callers: [String]
     let registry: HostRegistry?
