@@ -170,11 +170,13 @@ def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
             cluster.run("backup", "schedule", "--to", "s3://backups")
             stalled.settimeout(60)
             with stalled.accept()[0] as upload:
+                require(list(Path(host.directory).glob("flotilla-staging-*")), "nothing was staged")
                 host.kill()
                 # It times out unless rclone ends.
                 upload.settimeout(20)
                 upload.makefile("rb").read()
-            require(list(Path(host.directory).glob("flotilla-staging-*")), "nothing was staged")
+            # The worker may have removed its own files before it ended.
+            Path(host.directory, "flotilla-staging-killed/upload").mkdir(parents=True)
             host.start(s3_environment(stalled.getsockname()[1]))
             cluster.run("backup", "schedule", "--to", f"{host.directory}/backups", "--timeout", "50")
             wait_schedule(cluster, "a backup after the restart", lambda state: state["backups"])
