@@ -3,11 +3,23 @@ internal import FoundationEssentials
 internal import Glibc
 internal import Synchronization
 
-/// Another process of this very program.
+/// Another process of this program, or of a `Tool`.
 ///
 /// It is in a group of its own, so that Ctrl-C reaches its parent alone, and has none of its parent's files but the three that
 /// it is given.
 package final class ChildProcess: Sendable {
+    /// A program that stays in its parent's process group, so that one signal ends both.
+    package struct Tool: Sendable {
+        package let name: String
+        /// Without a slash, it is looked up in `PATH`.
+        let path: String
+        let environment: [String: String]
+
+        package init(name: String, path: String, environment: [String: String]) {
+            (self.name, self.path, self.environment) = (name, path, environment)
+        }
+    }
+
     package let arguments: [String]
     /// Its number in the system.
     package let id: Int32
@@ -18,13 +30,11 @@ package final class ChildProcess: Sendable {
     ///   - input: a descriptor that becomes its standard input, and so on. They stay open here.
     ///   - whenEnded: called once, on a thread of its own.
     package init(
-        _ arguments: [String], input: Int32, output: Int32, errors: Int32,
+        _ arguments: [String], of tool: Tool? = nil, input: Int32, output: Int32, errors: Int32,
         whenEnded: @escaping @Sendable () -> Void = {}
     ) throws(ChildFailure) {
         self.arguments = arguments
-        let program =
-            (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")) ?? CommandLine.arguments[0]
-        id = try Self.spawn(program, arguments, [input, output, errors])
+        id = try Self.spawn(tool ?? Self.ownProgram, arguments, [input, output, errors], inNewGroup: tool == nil)
         do throws(EngineError) {
             try HostThread.detach(name: "undertaker") { [self] in
                 Self.awaitEnd(of: id)
@@ -69,8 +79,15 @@ package final class ChildProcess: Sendable {
         ending.withLock { if $0 == nil { _ = Glibc.kill(id, signal) } }
     }
 
-    private static func spawn(_ program: String, _ arguments: [String], _ streams: [Int32]) throws(ChildFailure)
-        -> Int32
+    private static var ownProgram: Tool {
+        let link = "/proc/self/exe"
+        let name = (try? FileManager.default.destinationOfSymbolicLink(atPath: link)) ?? CommandLine.arguments[0]
+        // An upgrade may have replaced the file.
+        return Tool(name: name, path: fileExists(name) ? name : link, environment: ProcessInfo.processInfo.environment)
+    }
+
+    private static func spawn(_ program: Tool, _ arguments: [String], _ streams: [Int32], inNewGroup: Bool)
+        throws(ChildFailure) -> Int32
     {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -85,8 +102,8 @@ package final class ChildProcess: Sendable {
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
-        posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+        let group = inNewGroup ? POSIX_SPAWN_SETPGROUP : 0
+        posix_spawnattr_setflags(&attributes, Int16(group | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
         posix_spawnattr_setpgroup(&attributes, 0)
         // Threads of the pool hold signals back, and this program ignores some: neither is for its children.
         var signals = sigset_t()
@@ -94,14 +111,12 @@ package final class ChildProcess: Sendable {
         posix_spawnattr_setsigmask(&attributes, &signals)
         for signal in [SIGINT, SIGTERM, SIGPIPE] { sigaddset(&signals, signal) }
         posix_spawnattr_setsigdefault(&attributes, &signals)
-        let words = ([program] + arguments).map { strdup($0) } + [nil]
-        let variables = ProcessInfo.processInfo.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
+        let words = ([program.name] + arguments).map { strdup($0) } + [nil]
+        let variables = program.environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for text in words + variables { free(text) } }
         var child: pid_t = 0
-        // An upgrade may have replaced the file.
-        let path = fileExists(program) ? program : "/proc/self/exe"
-        let code = posix_spawn(&child, path, &actions, &attributes, words, variables)
-        guard code == 0 else { throw ChildFailure(reason: StandardStreams.reason(code)) }
+        let code = posix_spawnp(&child, program.path, &actions, &attributes, words, variables)
+        guard code == 0 else { throw ChildFailure(reason: StandardStreams.reason(code), isMissing: code == ENOENT) }
         return child
     }
 }
@@ -109,6 +124,8 @@ package final class ChildProcess: Sendable {
 /// The system starts no process.
 package struct ChildFailure: Error, CustomStringConvertible {
     package let reason: String
+    /// The program was not found.
+    package var isMissing: Bool = false
 
     package var description: String { "a process can't be started: \(reason)" }
 }

@@ -25,7 +25,6 @@ struct BackupJob: Codable, Sendable {
         case restore(ReplicaRestore)
     }
 
-    private static let pollInterval: Duration = .milliseconds(50)
     /// The capacity of a pipe.
     private static let outputBytesMax: Int = 64 << 10
 
@@ -46,27 +45,18 @@ struct BackupJob: Codable, Sendable {
 
     /// Cancellation stops the worker.
     func run<Value: Decodable>(returning: Value.Type) async throws -> Value {
-        let worker = try SupervisedProcess(words()) {}
-        let deadline = ContinuousClock.now + timeLimit
-        while worker.child.isRunning, !Task.isCancelled, ContinuousClock.now < deadline {
-            try? await Task.sleep(for: Self.pollInterval)
-        }
+        let exit = Wakeup()
+        let worker = try SupervisedProcess(words()) { exit.signal() }
+        await exit.wait(upTo: timeLimit)
         guard let code = worker.child.exitCode else {
-            await Self.stop(worker.child)
+            worker.child.terminate()
+            // Waits also in a cancelled task, because the caller may delete the worker's files next.
+            await Task { await exit.wait(upTo: BackupWorker.stopTime + .seconds(1)) }.value
             throw BackupError(Task.isCancelled ? "it was interrupted" : "\(location) took longer than \(timeLimit)")
         }
         // A worker that was killed has left its children in its process group.
         if code > 128 { kill(-worker.child.id, SIGTERM) }
         guard code == 0 else { throw BackupError(worker.readFailure()) }
         return try JSONDecoder().decode(Value.self, from: Data(worker.readOutput(upTo: Self.outputBytesMax)))
-    }
-
-    /// Waits, also in a cancelled task, because the caller may delete the worker's files next.
-    private static func stop(_ worker: ChildProcess) async {
-        worker.terminate()
-        let deadline = ContinuousClock.now + BackupWorker.stopTime + .seconds(1)
-        await Task {
-            while worker.isRunning, ContinuousClock.now < deadline { try? await Task.sleep(for: pollInterval) }
-        }.value
     }
 }
