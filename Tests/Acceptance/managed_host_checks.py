@@ -1,12 +1,14 @@
 """`flotilla start`, `init` and `host`: placement, healing, conversion and adoption."""
 
+import json
 import shutil
 import signal
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from checks import check
-from harness import MIXED, Cluster, Writers, require, wait_for
+from harness import MIXED, PROGRAM, Cluster, Writers, require, wait_for
 from managed_cluster import ManagedCluster
 
 PAIRS = [(f"key{number}", f"value{number}") for number in range(200)]
@@ -141,3 +143,33 @@ def managed_hosts_adopt_a_cluster_while_it_serves(engine):
         writers.verify()
         require_pairs(cluster)
         require(set(cluster.query()["shards"]) == {100, 101}, "the groups must keep their shards")
+
+
+@check(["rocksdb"])
+def managed_conversion_resumes_after_a_crash_at_every_step(engine):
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2).up() as cluster:
+        cluster.put_many(PAIRS)
+        node = cluster.group(100)[0]
+        path, copy, old = (Path(node.directory + suffix) for suffix in ("", ".converting", ".old"))
+        identity = copy / "FLOTILLA"
+        for steps in range(5):
+            node.kill()
+            node.engine = MIXED[MIXED.index(node.engine) - 1]
+            if steps == 0:
+                (copy / ".unfinished").mkdir(parents=True)
+            else:
+                cluster.run("snapshot", "convert", "--from", str(path), "--to", str(copy), "--engine", node.engine)
+            if steps == 1:
+                identity.write_text(json.dumps(json.loads(identity.read_text()) | {"isCopy": True}))
+            if steps >= 3:
+                path.rename(old)
+            if steps == 4:
+                copy.rename(path)
+            command = [PROGRAM, "host", "convert-replica", path, *([node.engine] if steps == 0 else [])]
+            # It stops when its standard input closes.
+            with subprocess.Popen(command, stdin=subprocess.PIPE) as conversion:
+                require(conversion.wait(60) == 0, f"the conversion does not resume after {steps} steps")
+            require(not copy.exists() and not old.exists(), f"a directory is left after {steps} steps")
+            node.start()
+            cluster.ready()
+            require_pairs(cluster)

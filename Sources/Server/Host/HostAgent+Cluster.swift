@@ -42,10 +42,11 @@ extension HostAgent {
         {
             contact.callers.insert(caller)
         }
-        return HostIdentity(
-            id: id, address: options.address, zone: options.zone, processID: processID,
-            uptimeMilliseconds: monotonicTime() - startedAt, join: options.join,
-            callers: contact.callers.sorted(), registry: registry)
+        var identity = HostIdentity(
+            id: id, address: options.address, zone: options.zone, processID: processID, join: options.join)
+        identity.uptimeMilliseconds = monotonicTime() - startedAt
+        (identity.callers, identity.registry) = (contact.callers.sorted(), registry)
+        return identity
     }
 
     func initialize(_ request: InitRequest) async throws {
@@ -55,7 +56,7 @@ extension HostAgent {
     /// Durably makes the host part of a cluster.
     func join(_ cluster: HostRegistry) throws {
         if let registry {
-            guard registry.id == cluster.id else { throw ClusterInitializer.alreadyInitialized(options.address) }
+            guard registry.id == cluster.id else { throw InitSurvey.alreadyInitialized(options.address) }
             return
         }
         directory.contents.registry = cluster

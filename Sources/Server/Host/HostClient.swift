@@ -8,18 +8,6 @@ struct IdentifyRequest: Codable, Sendable {
     var expectedCluster: String?
 }
 
-struct HostIdentity: Codable, Sendable {
-    let id: HostID
-    let address: String
-    let zone: String
-    /// Differs between two processes on copies of one directory.
-    let processID: String
-    let uptimeMilliseconds: UInt64
-    let join: [String]
-    let callers: [String]
-    let registry: HostRegistry?
-}
-
 /// The options of `flotilla init`. An absent one takes its default.
 package struct InitRequest: Codable, Sendable {
     /// Becomes `HostRegistry.id`, so that a retry recognizes its own cluster.

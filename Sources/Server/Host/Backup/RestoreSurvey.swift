@@ -18,7 +18,7 @@ struct BackupInspection: Codable, Sendable {
     let groups: [GroupID]?
 
     func execute(on agent: HostAgent) async throws -> Response {
-        guard await agent.registry == nil else { throw ClusterInitializer.alreadyInitialized(agent.options.address) }
+        guard await agent.registry == nil else { throw InitSurvey.alreadyInitialized(agent.options.address) }
         let job = BackupJob(
             operation: groups.map { .inspect(groups: $0) } ?? .find, location: location,
             dataDirectory: agent.options.gateway.directory)
