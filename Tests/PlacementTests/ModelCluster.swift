@@ -17,6 +17,10 @@ struct ModelCluster {
     var failed: Set<String> = []
     var converting: Set<String> = []
     var alarms: [NodeStatus.Alarm] = []
+    /// By replica name.
+    var disputing: Set<String> = []
+    var full: Set<HostID> = []
+    var groupBytes: UInt64 = 0
     var catchesUp = true
     var activities: [HostOverview.Activity] = []
 
@@ -81,7 +85,9 @@ struct ModelCluster {
             var status = NodeStatus(
                 gid: group.gid, id: $0.id, address: $0.address, role: $0.id == leader ? .leader : .follower, term: 1,
                 commitIndex: 1, lastApplied: 1, firstIndex: 1, lastIndex: 1, leaderID: leader, members: list)
-            status.alarms = alarms
+            status.alarms = disputing.contains($0.name) ? [.init(.shardMismatch, "")] : alarms
+            status.isShortOfSpace = full.contains($0.host ?? "")
+            status.storageBytes = group.gid == .controller ? 0 : groupBytes
             return status
         }
     }

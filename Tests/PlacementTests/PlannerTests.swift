@@ -101,6 +101,33 @@ import Testing
         #expect(cluster.registry == before && cluster.waits.contains("paused"))
     }
 
+    @Test func alarmOfARemovedReplicaDoesNotPauseHealing() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.members[100]?.removeAll { $0.id == 2 }
+        cluster.disputing = ["group-100-2"]
+        cluster.run(30)
+        #expect(cluster.registry[group: 100]?.replicas.map(\.id) == [0, 1, 3])
+    }
+
+    @Test func rebuildThatDoesNotFitMovesToAnotherHost() throws {
+        var cluster = ModelCluster(hosts: 5)
+        (cluster.failed, cluster.catchesUp) = (["controller-1"], false)
+        cluster.run(20)
+        let small = try #require(cluster.replicas.first { $0.state == .joining }?.host)
+        cluster.full = [small]
+        cluster.run(20)
+        #expect(try #require(cluster.replicas.first { $0.state == .joining }).host != small)
+    }
+
+    @Test func concurrentRebuildsDoNotCountTheSameFreeSpace() throws {
+        var cluster = ModelCluster(hosts: 4)
+        (cluster.groupBytes, cluster.catchesUp, cluster.down) = (10 << 30, false, ["h3"])
+        cluster.freeBytes = ["h0": 0, "h1": 0, "h2": 0, "h4": 15 << 30]
+        cluster.add()
+        cluster.run(120)
+        #expect(cluster.replicas.count { $0.state == .joining && $0.gid != .controller } == 1)
+    }
+
     @Test func damagedDirectoryIsKeptUntilItsReplacementHasCaughtUp() {
         var cluster = ModelCluster(hosts: 3)
         (cluster.failed, cluster.catchesUp) = (["controller-1"], false)

@@ -31,6 +31,18 @@ import Testing
         #expect(tally(copies).mismatches().first?.outvoted == outvoted)
     }
 
+    /// The pass finds only shard 0.
+    @Test(arguments: [("AAA", 0), ("ABC", 2), ("A--", 2), ("---", 2)])
+    func disputesEndWhenTheirShardIsConfirmedOrGone(copies: String, remaining: Int) {
+        var (disputes, pass) = (Disputes(), ConsistencyPass(on: 0))
+        var mismatches = tally("ABC").mismatches() + tally("ABC").mismatches()
+        mismatches[1].scope = .shard(1)
+        disputes.record(mismatches)
+        disputes.record(pass.record(tally(copies), at: 1))
+        disputes.record(pass)
+        #expect(disputes.scopes.count == remaining)
+    }
+
     @Test func trustDecidesOnlyWithoutAMajority() {
         #expect(tally("ABC").mismatches(trusting: 0).first?.outvoted == [1, 2])
         #expect(tally("ABB").mismatches(trusting: 0).first?.outvoted == [0])

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaSharding
 internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
@@ -39,7 +40,7 @@ extension Node {
             status.storageFree = space.freeBytes
             status.filesystem = space.name
         }
-        status.isShortOfSpace = space.isShort
+        status.isShortOfSpace = space.isShort || space.obstacle(to: .snapshot(for: incarnation)) != nil
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)

@@ -8,7 +8,7 @@ internal import Synchronization
 final class ReplicaIntegrity: Sendable {
     private struct State {
         var marks: ReplicaMarks = ReplicaMarks(staged: [:])
-        var disputed: Set<CheckScope> = []
+        var disputes: Disputes = Disputes()
         var repairFailure: String?
         var counts: NodeStatus.Consistency = NodeStatus.Consistency()
     }
@@ -31,7 +31,7 @@ final class ReplicaIntegrity: Sendable {
     }
 
     var marks: ReplicaMarks { state.withLock { $0.marks } }
-    var hasDispute: Bool { state.withLock { !$0.disputed.isEmpty } }
+    var hasDispute: Bool { state.withLock { !$0.disputes.scopes.isEmpty } }
     var counts: NodeStatus.Consistency { state.withLock { $0.counts } }
 
     /// Why a shard must not be served or exported.
@@ -65,15 +65,14 @@ final class ReplicaIntegrity: Sendable {
     func record(_ mismatches: [DigestTally.Mismatch]) {
         update { state in
             state.counts.mismatches += UInt64(mismatches.count)
-            state.disputed.subtract(mismatches.map(\.scope))
-            state.disputed.formUnion(mismatches.filter(\.outvoted.isEmpty).map(\.scope))
+            state.disputes.record(mismatches)
         }
     }
 
     func record(_ pass: ConsistencyPass) {
         update { state in
             state.counts.checks += 1
-            state.disputed.subtract(pass.scopes.subtracting(pass.unconfirmed).subtracting(pass.mismatches.keys))
+            state.disputes.record(pass)
         }
     }
 
@@ -96,7 +95,7 @@ final class ReplicaIntegrity: Sendable {
                 "no second replica has confirmed this node's snapshot, so migrations and backups may wait; start, "
                     + "replace or remove any unreachable member"
             }
-            alarms[.shardMismatch] = Self.list(state.disputed).map {
+            alarms[.shardMismatch] = Self.list(state.disputes.scopes).map {
                 "the replicas of \($0) differ or are unreadable, and no majority agrees; nothing is deleted; start any "
                     + "stopped member, or choose a copy with `flotilla group check --gid \(layout.gid) --trust ID`"
             }

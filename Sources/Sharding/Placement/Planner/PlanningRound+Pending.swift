@@ -63,6 +63,10 @@ extension PlanningRound {
         case .joining:
             if member?.isVoter == true { return .member }
             guard let host = host(of: replica), host.state == .active else { return .abandoned }
+            if fullHosts.contains(host.id), bestHost(for: group, replacing: group[replica: replica.replaces]) != nil {
+                failedHosts.append(host.id)
+                return .abandoned
+            }
             let timeout = isDown(host) ? min(replaceAfter, planner.timing.joinTimeout) : planner.timing.joinTimeout
             guard report(of: replica)?.condition == .failed || isGone(host) || missingTime(of: replica) ?? 0 >= timeout
             else { return .joining }
@@ -128,7 +132,7 @@ extension PlanningRound {
         }
         if view[replica.id] == nil { request(.add(id: replica.id, address: replica.address), view) }
         if status.isShortOfSpace {
-            wait(group.name, "\(text): its disk is nearly full; free space, or drain that host")
+            wait(group.name, "\(text): its disk has too little space; free some, or add a host")
             return true
         }
         let total = view.leader.storageBytes >> 20

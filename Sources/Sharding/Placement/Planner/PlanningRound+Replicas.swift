@@ -154,6 +154,7 @@ extension PlanningRound {
         }
         plan.registry[group: group.gid]?[replica: replica.id]?.replaces = old?.id
         note(group.name, "adding a replica on \(target.address)")
+        incomingBytes[target.id, default: 0] += dataBytes(of: group.gid)
         guard group.gid != .controller else { return }
         load[target.id, default: 0] += 1
         if let source = old?.host { load[source, default: 0] -= 1 }
@@ -175,14 +176,13 @@ extension PlanningRound {
             return "a new replica failed on \(host.address), and is retried in \(seconds) s; see that host's log"
         }
         if fullHosts.contains(host.id) { return "\(host.address) needs more free disk space" }
-        let leader = planner.views[group.gid]?.leader
         // A voter on a full disk stops its group's writes, so a new one must not be much fuller than the others.
         // Reaching the full number of replicas comes first.
         let isComplete = planner.views[group.gid]?.healthy(group.members).count ?? 0 >= wanted
         let tightest =
             (isComplete ? group.members : []).compactMap { planner.report(of: $0.host, now: now)?.freeBytes }.min() ?? 0
         let spare = min(max(tightest / 2, Self.spareBytes.lowerBound), Self.spareBytes.upperBound)
-        let needed = (leader.map { $0.storageBytes - min($0.storageBytes, $0.reusableBytes) } ?? 0) + spare
+        let needed = dataBytes(of: group.gid) + incomingBytes[host.id, default: 0] + spare
         guard planner.contacts[host.id]?.report.freeBytes ?? 0 < needed else { return nil }
         return "\(host.address) needs \(needed >> 20) MiB of free disk space"
     }

@@ -18,6 +18,8 @@ struct PlanningRound {
     var failedHosts: [HostID] = []
     /// The number of shard group replicas that each host has once the pending changes have finished.
     var load: [HostID: Int] = [:]
+    /// The size of the replicas that are joining each host.
+    var incomingBytes: [HostID: UInt64] = [:]
 
     init(
         _ planner: ReplicaPlanner, _ registry: HostRegistry, _ map: ShardMap, _ statuses: [GroupID: [NodeStatus]],
@@ -37,9 +39,16 @@ struct PlanningRound {
 
     mutating func run() {
         let mismatches: [NodeStatus.Alarm.Kind] = [.controllerMismatch, .shardMismatch]
-        let alarmed = statuses.values.joined().filter { $0.alarms.contains { mismatches.contains($0.kind) } }
+        let alarmed = statuses.values.joined().filter { status in
+            // A removed replica takes part in no check, so its alarm would never end.
+            let isMember = planner.views[status.gid].map { $0[status.id] != nil } ?? true
+            return isMember && status.alarms.contains { mismatches.contains($0.kind) }
+        }
         if let address = alarmed.map(\.address).min() {
             return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
+        }
+        for replica in registry.groups.flatMap(\.replicas) where replica.state == .joining {
+            if let host = replica.host { incomingBytes[host, default: 0] += dataBytes(of: replica.gid) }
         }
         var idle: [ManagedGroup] = []
         for var group in registry.groups {
@@ -77,6 +86,10 @@ struct PlanningRound {
     func isDown(_ host: ManagedHost) -> Bool { planner.silence(of: host.id, now: now) >= planner.timing.hostTimeout }
     func missingTime(of replica: ManagedReplica) -> UInt64? {
         planner.missingSince[replica.name].map { now - min(now, $0) }
+    }
+
+    func dataBytes(of gid: GroupID) -> UInt64 {
+        planner.views[gid].map { $0.leader.storageBytes - min($0.leader.storageBytes, $0.leader.reusableBytes) } ?? 0
     }
 
     func report(of replica: ManagedReplica) -> HostReport.Replica? {
