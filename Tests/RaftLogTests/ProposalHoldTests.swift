@@ -1,4 +1,4 @@
-import RaftHost
+import RaftLog
 import Testing
 
 @Suite struct ProposalHoldTests {

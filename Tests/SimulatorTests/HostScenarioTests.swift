@@ -9,8 +9,14 @@ import Testing
             return World.run(options)
         }
         #expect(reports.compactMap(\.violation) == [])
-        for count in [\World.Report.hostsLost, \.zonesLost, \.disksLost, \.replicasDeleted, \.moves] {
-            #expect(reports.contains { $0[keyPath: count] > 0 })
-        }
+        let counts: [KeyPath<World.Report, Int>] = [
+            \.hostsLost, \.zonesLost, \.disksLost, \.replicasDeleted, \.moves, \.conversions, \.backupsExpired,
+            \.silentlyDamaged, \.repairs,
+        ]
+        for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
+    }
+
+    @Test func initCreatesExactlyOneCluster() {
+        #expect((UInt64(1)...500).filter { InitSimulation.run(seed: $0) != nil } == [])
     }
 }

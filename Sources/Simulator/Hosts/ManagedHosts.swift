@@ -12,6 +12,7 @@ final class ManagedHosts {
         var supervision: [Int: ReplicaSupervision] = [:]
         /// Nodes that ask for a planned restart.
         var restarts: Set<Int> = []
+        var backups: SimulatedBackupRunner?
         var downUntil: UInt64 = 0
         var isFlapping: Bool = false
         var isDestroyed: Bool = false
@@ -38,6 +39,10 @@ final class ManagedHosts {
     var changes: [HostChange] = []
     /// The incarnation with which each node's directory was created.
     var directories: [Int: Incarnation] = [:]
+    /// By node. `converts` holds until the directory has the new engine.
+    var conversions: [Int: (state: ConversionState, converts: Bool)] = [:]
+    /// Whether each stored backup is complete, by its number.
+    var backupFiles: [UInt64: Bool] = [:]
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.
     var memberships: [GroupID: (entries: Int, membership: Membership)] = [:]

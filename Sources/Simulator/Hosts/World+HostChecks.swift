@@ -39,6 +39,7 @@ extension World {
     /// Every group has one replica in each zone, on hosts that run, and the hosts of a zone share its load.
     func checkPlacement() throws {
         guard isManaged else { return }
+        try checkBackupsResumed()
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")
         }

@@ -45,7 +45,7 @@ extension World {
     private mutating func cutPower(of machine: ManagedHosts.Machine, for duration: UInt64) throws {
         note(at: machine.report.id, machine.isDestroyed ? "is destroyed" : "is down for \(duration) ms")
         for node in machine.supervision.keys.sorted() { try crash(node, powerFails: true) }
-        (machine.supervision, machine.downUntil) = ([:], now + duration)
+        (machine.supervision, machine.backups, machine.downUntil) = ([:], nil, now + duration)
     }
 
     mutating func destroy(_ machine: ManagedHosts.Machine) throws {
@@ -58,7 +58,7 @@ extension World {
         let lost = Set((machines + managed.machines.filter(\.isDestroyed)).map(\.report.id))
         return managed.registry.groups.allSatisfy { group in
             let affected = group.replicas.count { $0.state.runs && $0.host.map(lost.contains) == true }
-            return affected == 0 || (affected == 1 && groups[group.gid].ailing == nil)
+            return affected == 0 || (affected == 1 && groups[group.gid].ailing == nil && !hasSilentDamage(group.gid))
         }
     }
 }

@@ -9,7 +9,12 @@ extension World {
 
     var isManaged: Bool { options.hosts > 0 }
 
+    /// Includes deposed leaders.
+    var controllerLeaders: [Int] { groups[.controller].nodes.filter { nodes[$0].shell?.driver.core.isLeader == true } }
+
     mutating func startHosts() throws {
+        if let violation = InitSimulation.run(seed: options.seed) { try violate(violation) }
+        try scheduleBackups()
         managed.registry.settings.replaceAfterSeconds = 2
         managed.registry.nextGroupID = 1
         for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
@@ -56,9 +61,9 @@ extension World {
         var reports: [HostReport] = []
         for machine in managed.machines where !machine.isDestroyed && machine.downUntil <= now {
             reports.append(try supervise(machine))
+            runBackups(on: machine)
         }
-        // A deposed leader plans too.
-        for node in groups[.controller].nodes where nodes[node].shell?.driver.core.isLeader == true {
+        for node in controllerLeaders {
             plan(on: node, reports.filter { _ in !chance(network.lossPercent) })
         }
         try checkGroupSizes()
@@ -87,6 +92,11 @@ extension World {
         let node = node(of: replica)
         var supervision = machine.supervision[node] ?? ReplicaSupervision()
         defer { machine.supervision[node] = supervision }
+        if replica.state.runs, try advanceConversion(of: node) {
+            var converting = HostReport.Replica(.preparing, engine: "memory")
+            converting.restart = .convert
+            return converting
+        }
         // Faults are far more frequent here, so the restart backoff runs faster.
         let time = 10 * now
         if supervision.isRunning, !nodes[node].isUp { supervision.failed("it crashed", now: time) }
@@ -94,7 +104,7 @@ extension World {
             replica.state, hasDirectory: managed.directories[node] == nodes[node].incarnation,
             hadDirectory: managed.directories[node] != nil, now: time)
         if step == nil, registry[group: replica.gid]?.restarting == replica.id, machine.restarts.remove(node) != nil {
-            step = .stop
+            (step, managed.conversions[node]) = (.stop, (ConversionState(), true))
         }
         switch step {
         case .start(let bootstraps):
@@ -112,7 +122,7 @@ extension World {
         case nil: break
         }
         var result = HostReport.Replica(supervision.condition, engine: "memory")
-        result.restart = machine.restarts.contains(node) ? .convert : nil
+        result.restart = machine.restarts.contains(node) || managed.conversions[node] != nil ? .convert : nil
         return result
     }
 }

@@ -13,6 +13,21 @@ extension World {
             managed.planners[node] = ManagedHosts.Planner(life: nodes[node].life, term: term, planner: planner)
         }
         for report in reports { managed.planners[node]?.planner.record(report, now: now) }
+        readRegistry(on: node) { try $0.runRound($1, $2, reports, on: node) }
+    }
+
+    /// Continues only if the change is stored or has no effect.
+    mutating func apply(_ change: HostChange, on node: Int, then: @escaping Continuation<HostRegistry>) {
+        readRegistry(on: node) { world, stored, _ in
+            var changed = stored
+            try changed.apply(change)
+            if changed == stored { try then(&world, stored) } else { world.store(changed, on: node, then: then) }
+        }
+    }
+
+    private mutating func readRegistry(
+        on node: Int, then: @escaping (inout World, HostRegistry, ShardMap) throws -> Void
+    ) {
         read(on: node) { world, result in
             guard case .success(let view) = result, let layout = world.nodes[node].layout,
                 let map = try ControllerMachine.map(number: nil, layout: layout, in: view)
@@ -21,17 +36,22 @@ extension World {
             else {
                 return world.store(world.managed.registry, on: node)
             }
-            try world.runRound(world.managed.documents[Int(index)], map, reports, on: node)
+            let stored = world.managed.documents[Int(index)]
+            try world.observe(stored)
+            try then(&world, stored, map)
         }
+    }
+
+    private mutating func observe(_ stored: HostRegistry) throws {
+        guard stored.revision > managed.registry.revision else { return }
+        try checkBackups(in: stored)
+        managed.registry = stored
+        try createNodes(of: stored)
     }
 
     private mutating func runRound(_ stored: HostRegistry, _ map: ShardMap, _ reports: [HostReport], on node: Int)
         throws
     {
-        if stored.revision > managed.registry.revision {
-            managed.registry = stored
-            try createNodes(of: stored)
-        }
         var changed = stored
         for report in reports {
             guard let machine = managed.machines.first(where: { $0.report.id == report.id }) else { continue }
@@ -64,7 +84,8 @@ extension World {
     }
 
     private mutating func store(
-        _ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [], on node: Int
+        _ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [], on node: Int,
+        then: Continuation<HostRegistry>? = nil
     ) {
         guard !isEnding else { return }
         var registry = changed
@@ -72,7 +93,12 @@ extension World {
         let record = HostsRecord(revision: registry.revision, document: bigEndianBytes(UInt64(managed.documents.count)))
         managed.documents.append(registry)
         let command = ControllerCommand.storeHosts(record, joining: joining, leaving: leaving)
-        propose(command.encoded(requestID: []), on: node) { world, _ in try world.act(on: node) { $0.changed() } }
+        propose(command.encoded(requestID: []), on: node) { [registry] world, result in
+            try world.act(on: node) { $0.changed() }
+            guard case .success(.controller(.map)) = result, let then else { return }
+            try world.observe(registry)
+            try then(&world, registry)
+        }
     }
 
     private mutating func status(at address: String, for caller: Int) -> NodeStatus? {
@@ -94,6 +120,7 @@ extension World {
         let marks = try? marks(node)
         if marks?.unverifiedAt != nil { status.alarms.append(.init(.unverifiedSnapshot, "")) }
         if marks?.quarantined.isEmpty != true { status.alarms.append(.init(.damagedShard, "")) }
+        if hasDispute(node) { status.alarms.append(.init(.shardMismatch, "")) }
         return status
     }
 

@@ -12,6 +12,8 @@ package struct RedisCounts: Sendable, Codable {
         case timedScripts = "scripts retried past an expiry"
         case largeReplies = "large replies"
         case wakeups = "served after blocking"
+        case gatewayReplies = "replies of gateways"
+        case gatewayWakeups = "served after blocking on a gateway"
         case wakeBatches = "batches of woken clients"
         case scriptBatches = "script batches"
         case largeRanks = "counts of large sorted sets"

@@ -7,26 +7,33 @@ internal import RaftLog
 /// The request path of one simulated process.
 struct FrontEnd {
     let host: SimulatedHost
+    /// `nil` on a gateway.
+    let group: SimulatedGroupHost?
     let pipeline: RequestPipeline
     let forwarder: WorldClient
 }
 
-/// In the `redis` scenario, group nodes run the server's `RequestPipeline`.
+/// In the `redis` scenario, group nodes and gateways run the server's `RequestPipeline`.
 extension World {
     private static let forwardTimeout: Duration = .seconds(2)
 
-    /// Creates it on first use. Returns `nil` unless the node runs a replica of a shard group.
+    /// Creates it on first use. Returns `nil` unless the node runs a replica of a shard group, or a gateway.
     mutating func frontEnd(of node: Int) -> FrontEnd? {
         if let existing = nodes[node].frontEnd { return existing }
-        guard options.usesRedis, let replica = nodes[node].shell as? SimulatedReplica<GroupMachine> else { return nil }
-        let host = SimulatedHost(nodes[node], index: node, replica, outbox)
+        guard options.usesRedis, let shell = nodes[node].shell else { return nil }
+        let group = (shell as? SimulatedReplica<GroupMachine>).map {
+            SimulatedGroupHost(nodes[node], index: node, $0, outbox)
+        }
+        guard group != nil || initialVersion == .newest else { return nil }
+        let host: SimulatedHost = group ?? SimulatedGateway(nodes[node], index: node, outbox)
+        let pipeline = RequestPipeline(
+            host, group: group, gateway: host as? SimulatedGateway, forwardsByDefault: group == nil)
         let forwarder = newClient(clients.count, life: 1)
         forwarder.place = node
         clients.append(forwarder)
-        nodes[node].frontEnd = FrontEnd(
-            host: host, pipeline: RequestPipeline(host, group: host, forwardsByDefault: false), forwarder: forwarder)
+        nodes[node].frontEnd = FrontEnd(host: host, group: group, pipeline: pipeline, forwarder: forwarder)
         shareMap(on: node)
-        after(1, on: node) { try $0.measureSpace(of: node) }
+        after(1, on: node) { try group == nil ? $0.followMap(onGateway: node) : $0.measureSpace(of: node) }
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
         return nodes[node].frontEnd
     }
@@ -39,14 +46,14 @@ extension World {
 
     private mutating func tickFrontEnd(of node: Int) throws {
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
-        if nodes[node].mayBeFenced { try updateFence(node) }
+        if nodes[node].mayBeFenced, nodes[node].group != .controller { try updateFence(node) }
         _ = nodes[node].frontEnd?.pipeline.tick()
         try checkElements(on: node)
     }
 
     /// Sometimes a replica reports another result for a script, as after reading a damaged row.
     mutating func divergingResults(_ completion: WriteCompletion, on node: Int) -> WriteCompletion {
-        guard let first = completion.results.first, let host = nodes[node].frontEnd?.host, !isHealed, chance(4) else {
+        guard let first = completion.results.first, let host = nodes[node].frontEnd?.group, !isHealed, chance(4) else {
             return completion
         }
         var changed = completion

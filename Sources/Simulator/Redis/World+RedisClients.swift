@@ -43,6 +43,10 @@ extension World {
     }
 
     private mutating func connect() {
+        if initialVersion == .newest, chance(25), let gateway = groups[.controller].nodes.randomElement(using: &random)
+        {
+            return connect(to: gateway, isProxy: true)
+        }
         let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
         let isProxy = chance(70)
         guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random)
@@ -192,6 +196,9 @@ extension World {
             if case .integer(257...) = reply { report.redis[.largeRanks] += 1 }
             if isBlocking, redis.history.isExecuted(id) { report.blockingPops += 1 }
             if hasWaited, reply != .nullArray { report.redis[.wakeups] += 1 }
+            if nodes[connection.host.index].group == .controller {
+                report.redis[hasWaited && reply != .nullArray ? .gatewayWakeups : .gatewayReplies] += 1
+            }
             try redis.history.replied(id, items)
         }
     }

@@ -15,7 +15,7 @@ extension World {
         guard let frontEnd = nodes[node].frontEnd else { return }
         var shutdown = previous
         let open = redis.connections.filter { $0.host === frontEnd.host && $0.state != .closed }
-        switch shutdown.advance(now: now, isLeader: frontEnd.host.isLeader) {
+        switch shutdown.advance(now: now, isLeader: frontEnd.group?.isLeader == true) {
         case nil: break
         case .transferLeadership: post(.handOver, to: node)
         case .drainConnections:
@@ -46,7 +46,7 @@ extension World {
         {
             try violate("a request on \(nodes[node].name) never ends")
         }
-        if frontEnd.host.space.withLedger({ $0.bytesInFlight }) != 0 {
+        if let group = frontEnd.group, group.space.withLedger({ $0.bytesInFlight }) != 0 {
             try violate("\(nodes[node].name) never releases reserved disk space")
         }
         try checkElements(on: node)

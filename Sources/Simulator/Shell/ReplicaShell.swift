@@ -21,6 +21,8 @@ package class ReplicaShell {
         case change(MembershipChange)
         case transfer(ReplicaID)
         case handOver
+        case holdProposals(Milliseconds)
+        case releaseProposals
         /// Something was staged beside the log that an entry may wait for.
         case staged
         case completed(WriteCompletion)
@@ -61,6 +63,9 @@ package class ReplicaShell {
     package final var driver: ReplicaDriver
     final var checkpoints: CheckpointTable = CheckpointTable()
     final private var inbox: [Input] = []
+    final private var hold: ProposalHold = ProposalHold()
+    /// Client proposals that wait for the end of the hold.
+    final private(set) var held: [Input] = []
     /// Somebody has scheduled the next round.
     package final var isRoundScheduled = false
     final private var nextTick: Milliseconds = 0
@@ -101,7 +106,14 @@ package class ReplicaShell {
         driver.observe(wall: wall, now: now)
         let inputs = inbox
         inbox.removeAll(keepingCapacity: true)
-        for input in inputs { handle(input, now) }
+        for input in inputs {
+            if case .propose(_, _, isUrgent: false) = input, !held.isEmpty || isHolding(now) {
+                held.append(input)
+            } else {
+                handle(input, now)
+            }
+        }
+        if !held.isEmpty, !isHolding(now) { for input in exchange(&held, with: []) { handle(input, now) } }
         if let tickInterval, now >= nextTick {
             driver.tick(now: now)
             nextTick = now + tickInterval
@@ -109,6 +121,8 @@ package class ReplicaShell {
         repeat { try carryOut(driver.effects(now: now)) } while driver.hasMoreToWrite
         return verdicts.compactMap(refusal)
     }
+
+    private final func isHolding(_ now: Milliseconds) -> Bool { hold.isActive(now: now) && driver.core.isLeader }
 
     private final func refusal(_ verdict: Verdict) -> Refusal? {
         switch verdict {
@@ -133,6 +147,8 @@ package class ReplicaShell {
             verdicts.append(.read(token: token, isTaken: driver.readOnAnyReplica(token: token)))
         case .change(let change): verdicts.append(.change(change, driver.propose(change)))
         case .confirmResults(let index, let token): driver.confirmResults(after: index, token: token, now: now)
+        case .holdProposals(let duration): hold.begin(for: duration, now: now)
+        case .releaseProposals: hold.end(now: now)
         case .handOver: _ = driver.handOver()
         case .transfer(let target): verdicts.append(.transfer(isTaken: driver.transferLeadership(to: target)))
         case .staged: driver.staged()

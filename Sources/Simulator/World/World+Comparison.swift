@@ -15,6 +15,7 @@ enum ConsistencyRequest {
 /// The consistency state of one process.
 struct ConsistencyState {
     var bases: [ShardID: MigrationBase] = [:]
+    var disputes: Disputes = Disputes()
     var isChecking: Bool = false
     var isRepairing: Bool = false
 }
@@ -35,6 +36,8 @@ extension World {
         defer { view.close() }
         return try ReplicaMarks(layout, in: view)
     }
+
+    func hasDispute(_ node: Int) -> Bool { !nodes[node].desks.consistency.disputes.scopes.isEmpty }
 
     mutating func request(
         _ request: ConsistencyRequest, of member: Member, by node: Int, timeout: UInt64 = World.scanTimeout,
@@ -156,6 +159,7 @@ extension World {
     private mutating func quarantine(
         _ mismatches: [DigestTally.Mismatch], at index: LogIndex, in membership: Membership, by node: Int
     ) throws {
+        nodes[node].desks.consistency.disputes.record(mismatches)
         for mismatch in mismatches {
             try checkMismatch(mismatch, foundBy: node)
             let mark: ReplicaMarks.Quarantine = ReplicaMarks.Quarantine(index: index, trusted: mismatch.trusted)
@@ -195,6 +199,7 @@ extension World {
     mutating func advance(_ pass: ConsistencyPass, on node: Int) throws {
         nodes[node].desks.consistency.isChecking = pass.next != nil
         guard let range = pass.next else {
+            nodes[node].desks.consistency.disputes.record(pass)
             guard let index = try marks(node).unverifiedAt, pass.verifies(snapshotAt: index) else { return }
             return try discardStaged([ReplicaMarks.unverifiedName], on: node)
         }

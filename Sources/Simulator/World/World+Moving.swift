@@ -128,6 +128,7 @@ extension World {
             mayLoseData(of: shard)
             try askSource(.prepare(shard, for: group.gid, pace), source, by: node, hear)
         case .freeze(let shard, let index, let source):
+            holdProposals(on: node)
             try askSource(.freeze(shard, for: group.gid, after: index), source, by: node, hear)
         case .collect(let shard, let decision, let source):
             losses.collects(shard)
@@ -138,6 +139,7 @@ extension World {
             let question = PeerQuestion.handOver(
                 shard, source.party, to: group.gid, leader: nodes[node].address)
             ask(question, at: to, by: node, within: Self.handOverPatience) { world, result in
+                world.releaseProposals(on: node)
                 try hear(&world, Self.answer(result))
             }
         case .stage(let order, let member):
@@ -175,6 +177,15 @@ extension World {
         }
     }
 
+    /// Some runs have no holds, as at low priority.
+    private var holdsAtCutover: Bool { options.plant == nil && options.seed % 7 != 0 }
+
+    mutating func holdProposals(on node: Int) {
+        if holdsAtCutover { post(.holdProposals(TransferPace().cutoverHold + 5 * network.diskDelayMax), to: node) }
+    }
+
+    mutating func releaseProposals(on node: Int) { if holdsAtCutover { post(.releaseProposals, to: node) } }
+
     private mutating func look(
         on node: Int, _ hear: @escaping Hear, _ body: @escaping (GroupReader) throws -> MoveAnswer
     ) {
@@ -200,7 +211,7 @@ extension World {
         }
     }
 
-    private mutating func askController(
+    mutating func askController(
         _ question: PeerQuestion, by node: Int, within patience: UInt64, then: @escaping PeerContinuation
     ) throws {
         try askLeader(

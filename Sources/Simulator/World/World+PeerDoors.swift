@@ -46,7 +46,12 @@ extension World {
             if let error = try misdirected(party, node) ?? versionRefusal(of: question, from: version, on: node) {
                 return try then(&self, .failure(PeerFailure(error)))
             }
-            try answer(question, on: node, then: then)
+            guard case .freeze = question else { return try answer(question, on: node, then: then) }
+            holdProposals(on: node)
+            try answer(question, on: node) { world, result in
+                world.releaseProposals(on: node)
+                try then(&world, result)
+            }
         case .handOver(let shard, let party, let gid, let leader):
             if let error = misdirected(party, node) { return try then(&self, .failure(PeerFailure(error))) }
             handedOver(shard, .moved(ShardOwner(gid: gid, epoch: shard.epoch, leader: leader)), node)

@@ -21,7 +21,8 @@ extension World {
             if !world.nodes[node].desks.consistency.isRepairing { try world.startRepair(marks, shell, on: node) }
             let isTrusted: Bool = world.operatorTrusts(node)
             let isDue: Bool = shell.driver.core.isLeader && world.chance(world.isHealed ? 60 : 10)
-            guard isDue || isTrusted || marks.unverifiedAt != nil, !world.nodes[node].desks.consistency.isChecking
+            let hasDoubt = marks.unverifiedAt != nil || (world.hasDispute(node) && world.chance(20))
+            guard isDue || isTrusted || hasDoubt, !world.nodes[node].desks.consistency.isChecking
             else {
                 return
             }

@@ -20,9 +20,11 @@ extension World {
         shell.isRoundScheduled = false
         observeClocks(node, shell)
         let allowed = shell.driver.core.unappliedBytesAllowed
+        let held = shell.held.count
         let refusals = try shell.round(now: now, wall: wall(node), tickInterval: knobs.tickInterval) { effects in
             try carryOut(effects, shell, node)
         }
+        report.heldProposals += max(0, shell.held.count - held)
         // The group's own come in beside what clients have waiting.
         for case .proposal(let token?, .success) in shell.verdicts {
             guard case .request? = nodes[node].waiters[token] else { continue }

@@ -65,6 +65,10 @@ extension World {
         public var hostsLost: Int = 0
         public var zonesLost: Int = 0
         public var replicasDeleted: Int = 0
+        public var conversions: Int = 0
+        public var backupsExpired: Int = 0
+        /// Client proposals that waited for a cutover.
+        public var heldProposals: Int = 0
 
         /// Counts another run in.
         public mutating func add(_ other: Report) {
@@ -111,6 +115,9 @@ extension World {
             hostsLost += other.hostsLost
             zonesLost += other.zonesLost
             replicasDeleted += other.replicasDeleted
+            conversions += other.conversions
+            backupsExpired += other.backupsExpired
+            heldProposals += other.heldProposals
         }
 
         public var summary: String {
@@ -121,13 +128,15 @@ extension World {
                 + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
-                + "\(splitEntries) pages ended inside an entry, "
+                + "\(splitEntries) pages ended inside an entry, \(heldProposals) proposals held, "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
-            let hosts = ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted"
+            let hosts =
+                ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted, "
+                + "\(conversions) conversions, \(backupsExpired) backups expired"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
                 + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")

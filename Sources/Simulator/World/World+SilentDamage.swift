@@ -25,7 +25,9 @@ struct SilentDamage {
 extension World {
     /// Once in a run, in a group that keeps its other disks. Leaders and migrating shards are hit more often.
     mutating func injectSilentDamage(on node: Int) throws {
-        guard silentDamage.victim == nil, !isCalm, !knobs.changesMembers, !isManaged, !knobs.losesData,
+        // The group loses no host afterwards, so most runs with managed hosts go without.
+        if isManaged, options.seed % 3 != 1 { return }
+        guard silentDamage.victim == nil, !isCalm, !knobs.changesMembers, !knobs.losesData,
             faults < options.faultsMax,
             let shell = nodes[node].shell, chance(shell.driver.core.isLeader ? 10 : 2), canLoseDisk(node)
         else { return }
@@ -62,7 +64,7 @@ extension World {
     mutating func trackDamage(in contents: [[FamilyRow]], arrivingAt node: Int) throws -> [[FamilyRow]] {
         guard contents.joined().contains(where: { $0.key == SilentDamage.key }) else { return contents }
         silentDamage.recipients.insert(node)
-        let members: [Int] = groups[nodes[node].group].nodes.filter { nodes[$0].layout != nil }
+        let members: [Int] = groups[nodes[node].group].nodes.filter { nodes[$0].layout != nil && !isRetired($0) }
         guard members.allSatisfy(silentDamage.affects) else { return contents }
         note(node, "the last independent copy is replaced; the silent damage is withdrawn")
         report.undetectable = 1

@@ -9,7 +9,7 @@ extension World {
     /// Does the work of `Node.watchSpace`. Reports are delayed, lost and reordered like other messages.
     mutating func measureSpace(of node: Int) throws {
         after(100, on: node) { try $0.measureSpace(of: node) }
-        guard let host = nodes[node].frontEnd?.host, let core = nodes[node].shell?.driver.core,
+        guard let host = nodes[node].frontEnd?.group, let core = nodes[node].shell?.driver.core,
             let snapshot = try? host.snapshot()
         else { return }
         defer { snapshot.close() }
@@ -32,7 +32,7 @@ extension World {
         for peer in groups[nodes[node].group].nodes where peer != node {
             guard let arrival = arrivals(from: node, to: peer).0 else { continue }
             after(arrival - now, on: peer) { [report] world in
-                world.nodes[peer].frontEnd?.host.space.withLedger { $0.record(report, of: id, now: world.now) }
+                world.nodes[peer].frontEnd?.group?.space.withLedger { $0.record(report, of: id, now: world.now) }
             }
         }
     }

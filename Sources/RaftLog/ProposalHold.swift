@@ -1,5 +1,3 @@
-package import RaftLog
-
 /// Briefly keeps client proposals out of the log, so that a chain of urgent writes does not queue behind their fsyncs.
 /// Holds take at most a fifth of the time, however often they are requested.
 package struct ProposalHold: Sendable {
