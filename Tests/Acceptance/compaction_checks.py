@@ -73,7 +73,8 @@ def caches_stay_within_the_configured_total(engine):
 
         empty = heap_mebibytes()
         load(cluster, 50_000, 1800)
-        # Recent log entries have their own limit.
+        # Recent log entries have their own limit, and the buffers of a running compaction are no cache.
+        cluster.run("group", "compact", "--gid", "100", "--force")
         node.kill(signal.SIGTERM)
         node.start()
         cluster.leader(100)

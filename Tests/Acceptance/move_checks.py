@@ -163,8 +163,10 @@ def a_move_under_way_shows_in_the_status_of_its_target(engine):
 def make_lead(cluster, node, environment=None):
     """Starts its group anew so that it has the longer log of the two that vote."""
     helper, voter = (other for other in cluster.group(node.gid) if other is not node)
-    before = max(row["commitIndex"] for row in cluster.status(node.gid))
-    for member in (node, helper, voter):
+    # It stops first, so that it lacks every entry after `before`.
+    voter.kill()
+    before = max(row["lastIndex"] for row in cluster.status(node.gid) if row["role"] != "Offline")
+    for member in (node, helper):
         member.kill()
     node.start()
     helper.start()
