@@ -29,11 +29,13 @@ package final class StreamedExport: Sendable {
     package func chunk(_ file: Int, ofFamily family: Int) throws(EngineError) -> [UInt8]? {
         try snapshot.withLock { (snapshot) throws(EngineError) in
             guard let snapshot else { return nil }
-            let keys = firstKeys[family]
+            // Without an upper bound, RocksDB keeps the rows out of its cache.
             let cursor = try snapshot.cursor(
-                families[family], lower: keys[file], upper: keys.dropFirst(file + 1).first, reverse: false)
+                families[family], lower: firstKeys[family][file], upper: nil, reverse: false)
             var builder = ChunkBuilder()
-            while try cursor.next({ builder.add(key: $0, value: $1) }) != nil {}
+            while builder.byteCount < PortableExport.chunkBytesMax,
+                try cursor.next({ builder.add(key: $0, value: $1) }) != nil
+            {}
             return builder.finish()
         }
     }

@@ -26,6 +26,7 @@ import deployment_checks  # noqa: F401
 import docs_checks  # noqa: F401
 import engine_checks  # noqa: F401
 import expiry_checks  # noqa: F401
+import export_space_checks  # noqa: F401
 import fencing_checks  # noqa: F401
 import format_checks  # noqa: F401
 import forwarding_checks  # noqa: F401
@@ -184,6 +185,8 @@ def main(arguments):
             if result.outcome == "failed":
                 # The beginning of what it said: a cluster tells its warnings first.
                 tell(result._replace(said="\n".join(result.said.split("\n")[:12])))
+    if failed := [result.check.name for result in results if result.outcome == "failed"]:
+        print(*(f"FAILED  {name}" for name in failed), sep="\n")
     if runs.left_out:
         names = ", ".join(check.name for check in runs.left_out)
         print(f"FAILED  {len(runs.left_out)} did not start within {options.within} minutes: {names}")

@@ -207,6 +207,14 @@ import Testing
         }
     }
 
+    @Test func onlyTheLargestFamilyOfASnapshotCountsTwice() {
+        let manifests = ([100, 300, 200] as [UInt64]).map { Self.manifest([("a", $0)], format: ChunkFormat.portable) }
+        var plan = Self.plan([Self.one])
+        _ = plan.begin(now: 0)
+        _ = plan.opened(TransferPlan.Offer(export: 1, header: [], manifests: manifests), turn: 1, room: 900, now: 1)
+        #expect(plan.roomNeeded == 900)
+    }
+
     @Test func whatDoesNotFitIsNotBegun() throws {
         for (files, room) in [([("a", UInt64(600))], UInt64(1_000)), ([("a", .max), ("b", 2)], .max)] {
             var plan = Self.plan([Self.one])

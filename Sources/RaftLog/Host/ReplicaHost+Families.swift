@@ -9,24 +9,17 @@ extension ReplicaHost {
     public func exportSnapshot(
         for member: ReplicaID?, formats: [String], to directory: String
     ) throws(EngineError) -> ExportedSnapshot {
-        try exportSnapshot(for: member, formats: formats, to: directory, from: nil)
-    }
-
-    /// - Parameter checkpoint: the state to export, which the caller closes; `nil` for the current state.
-    package func exportSnapshot(
-        for member: ReplicaID?, formats: [String], to directory: String, from checkpoint: (any ReadSnapshot)?
-    ) throws(EngineError) -> ExportedSnapshot {
-        do throws(EngineError) { return try exportedSnapshot(for: member, formats, directory, checkpoint) } catch {
+        do throws(EngineError) { return try exportedSnapshot(for: member, formats, directory) } catch {
             noteDamage(error)
             throw error
         }
     }
 
     private func exportedSnapshot(
-        for member: ReplicaID?, _ formats: [String], _ directory: String, _ checkpoint: (any ReadSnapshot)?
+        for member: ReplicaID?, _ formats: [String], _ directory: String
     ) throws(EngineError) -> ExportedSnapshot {
-        let snapshot = if let checkpoint { checkpoint } else { try engine.snapshot() }
-        defer { if checkpoint == nil { snapshot.close() } }
+        let snapshot = try engine.snapshot()
+        defer { snapshot.close() }
         let (header, physical) = try beginExport(for: member, of: snapshot)
         var exported = ExportedSnapshot(header: header, manifests: [])
         for (number, family) in physical.enumerated() {
@@ -36,21 +29,8 @@ extension ReplicaHost {
         return exported
     }
 
-    /// Exports the group without files. The result owns the checkpoint.
-    package func streamSnapshot(for member: ReplicaID?, from checkpoint: (any ReadSnapshot)?) throws(EngineError)
-        -> (header: SnapshotHeader, stream: StreamedExport)
-    {
-        do throws(EngineError) {
-            let snapshot = if let checkpoint { checkpoint } else { try engine.snapshot() }
-            let (header, physical) = try beginExport(for: member, of: snapshot)
-            return (header, try StreamedExport(physical, of: snapshot))
-        } catch {
-            noteDamage(error)
-            throw error
-        }
-    }
-
-    private func beginExport(for member: ReplicaID?, of snapshot: any ReadSnapshot) throws(EngineError) -> (
+    /// Returns the group's header and families, and keeps the log that the member needs after them.
+    package func beginExport(for member: ReplicaID?, of snapshot: any ReadSnapshot) throws(EngineError) -> (
         SnapshotHeader, [FamilyID]
     ) {
         let (header, physical) = try SnapshotHeader.read(layout, in: snapshot)
@@ -71,7 +51,8 @@ extension ReplicaHost {
         return try engine.export(family, from: snapshot, format: format, to: directory)
     }
 
-    /// Loads a received snapshot into unmapped families and hands it to the driver.
+    /// Loads a received snapshot into unmapped families and hands it to the driver. It deletes each family's files once
+    /// they are loaded.
     public func install(
         _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String
     ) throws(EngineError) {
@@ -80,6 +61,7 @@ extension ReplicaHost {
         do throws(EngineError) {
             for (number, manifest) in manifests.enumerated() {
                 loaded.append(try load(manifest, from: "\(directory)/\(number)"))
+                removeTree("\(directory)/\(number)", itself: true)
             }
         } catch {
             chores.post(.drop(loaded))

@@ -50,22 +50,14 @@ extension ReplicaComparer: ExportVerifier {
     /// One scope as of a checkpoint, for the member that repairs its copy.
     func repairExport(_ request: RepairRequest, formats: [String]) async throws -> ExportOffer {
         if let refusal = node.integrity.marks.refusal(of: request.scope) { throw refusal }
-        let host: ReplicaHost<GroupMachine> = try witness.runningHost()
         let export: @Sendable (any ReadSnapshot) async throws -> ExportOffer = { [node] snapshot in
             try await node.exports.open(in: node.directory.staging) { directory, _ in
                 let header: SnapshotHeader = request.scope.restrict(
                     try SnapshotHeader.read(node.layout, in: snapshot).header)
                 let families: [FamilyID] = try header.families.compactMap { try node.layout.family($0, in: snapshot) }
-                let bytes: UInt64 = try families.reduce(0) { try $0 + node.engine.statistics(of: $1).bytes }
-                guard let promise = try? node.promiseRoom(for: "an export of \(request.scope)", bytes) else {
-                    let stream = try StreamedExport(families, of: snapshot)
-                    return .init(header: header.encoded, manifests: stream.manifests, stream: stream)
-                }
-                defer { withExtendedLifetime(promise) {} }
-                let manifests: [FamilyManifest] = try families.enumerated().map {
-                    try host.export($1, from: snapshot, formats: formats, to: "\(directory)/\($0)")
-                }
-                return .init(header: header.encoded, manifests: manifests)
+                return try node.export(
+                    families, ofAbout: node.storedBytes(of: families), from: snapshot, header: header.encoded,
+                    formats: formats, to: directory)
             }
         }
         if request.isTrusted, node.integrity.marks.unverifiedAt == nil {

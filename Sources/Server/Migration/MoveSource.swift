@@ -246,14 +246,7 @@ final class MoveSource: Sendable {
     func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
         if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
         let (isFrozen, index) = try await view { try ($0.frozen(shard) != nil, $0.moving(shard)?.through) }
-        let size = try await view { [node] in
-            try $0.family(shard.shard).map { try node.engine.statistics(of: $0).bytes }
-        }
-        // Only the portable format can be streamed.
-        let fits = node.space.room.promise { (size ?? 0 <= $0, 0) }.result
-        let known = node.engine.capabilities.formats.filter {
-            (fits && formats.contains($0)) || $0 == ChunkFormat.portable
-        }
+        let known = node.engine.capabilities.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
         let subject = ExportDesk.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)
         func open() async throws -> ExportOffer {
             try await node.exports.open(subject, in: node.directory.staging) { [self] directory, wanted in
@@ -273,30 +266,27 @@ final class MoveSource: Sendable {
     ) throws -> ExportDesk.Contents {
         guard let host = node.host else { throw node.unavailable() }
         let snapshot = try node.engine.snapshot()
-        var stream: StreamedExport?
-        defer { if stream == nil { snapshot.close() } }
+        var isStreamed = false
+        defer { if !isStreamed { snapshot.close() } }
         let reader = GroupReader(node.layout, in: snapshot)
         guard let copy = try reader.copy(of: shard, missing: host.status.waitsFor) else { throw Self.notMoving(shard) }
         guard case .family(let family) = copy.rows else {
             return .init(header: bigEndianBytes(copy.through), manifests: [])
         }
-        let name = "an export of shard \(shard.shard)"
         let size = try node.engine.statistics(of: family).bytes
         let format = wanted() ?? ChunkFormat.portable
-        let promise =
-            format == ChunkFormat.portable
-            ? try? node.promiseRoom(for: name, size) : try node.promiseRoom(for: name, size)
-        defer { withExtendedLifetime(promise) {} }
         // For what is frozen somebody may be waiting.
         let (isServed, began) = (try reader.frozen(shard) == nil, HostClock.monotonic())
         let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
         let (progress, isConfirmedByQuorum) = (TransferProgress(), try needsQuorum())
         meter.watch(shard, .exporting) { (progress.copied, size) }
         defer { meter.end(shard) }
-        let watched = WatchedSnapshot(snapshot) { [self] (slice, bytes) throws(EngineError) in
+        let contents = try node.export(
+            [family], ofAbout: size, from: snapshot, header: bigEndianBytes(copy.through), formats: [format],
+            to: directory
+        ) { [self] (slice, bytes) throws(EngineError) in
             progress.set(progress.copied + UInt64(bytes), of: size)
             guard wanted() == format else { throw .unsupported("\(format), which not all receivers support") }
-            guard promise == nil || node.space.hasRoom else { throw .noSpace(place: directory) }
             let (pace, now) = (node.pacer.pace, HostClock.monotonic())
             if isServed, pace.servesOnlyLeaving {
                 desk.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
@@ -306,22 +296,14 @@ final class MoveSource: Sendable {
             }
             if now < restsUntil, pace.yields { pace.rest.take(after: slice, isCrowded: pace.isCrowded) }
         }
-        do throws(EngineError) {
-            if promise == nil { stream = try StreamedExport([family], of: snapshot, scanning: watched) }
-            let manifest =
-                if let stream { stream.manifests[0] } else {
-                    try host.export(family, from: watched, formats: [format], to: "\(directory)/0")
-                }
-            if isConfirmedByQuorum {
-                comparer.witness.keep(try MigrationBase(shard, exportedAs: manifest.contentHash, in: reader))
-            } else {
-                let sight = try SourceCall.Sight(shard, exportedAs: manifest.contentHash, in: reader)
-                desk.withLock { $0.learn(sight, of: shard) }
-            }
-            return .init(header: bigEndianBytes(copy.through), manifests: [manifest], stream: stream)
-        } catch {
-            guard case .noSpace = error else { throw error }
-            throw KvError(.noSpace, "its disk became nearly full while \(name) was written")
+        let hash = contents.manifests[0].contentHash
+        if isConfirmedByQuorum {
+            comparer.witness.keep(try MigrationBase(shard, exportedAs: hash, in: reader))
+        } else {
+            let sight = try SourceCall.Sight(shard, exportedAs: hash, in: reader)
+            desk.withLock { $0.learn(sight, of: shard) }
         }
+        isStreamed = contents.stream != nil
+        return contents
     }
 }

@@ -166,57 +166,21 @@ extension Node: ReplicaTransport {
         for member: ReplicaID?, of host: ReplicaHost<Machine>, _ formats: [String], to directory: String,
         from checkpoint: (any ReadSnapshot)?
     ) throws -> ExportDesk.Contents {
-        let promise: DiskRoom.Promise
-        do {
-            promise = try member == nil ? promiseRoomForCopy() : promiseRoomForSnapshot()
-        } catch let error as KvError where error.code == .noSpace {
-            log.info("exporting without files: \(error.message)")
-            let (header, stream) = try host.streamSnapshot(for: member, from: checkpoint)
-            return .init(header: header.encodedAsVersion2, manifests: stream.manifests, stream: stream)
+        try noticingDamage {
+            let snapshot = try checkpoint ?? engine.snapshot()
+            var isKept = checkpoint != nil
+            defer { if !isKept { snapshot.close() } }
+            let (header, families) = try host.beginExport(for: member, of: snapshot)
+            // The size of the engine's files includes the log, but is known at once.
+            let statistics = try engine.statistics()
+            let total = statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes)
+            let bytes =
+                space.room.promise { (total <= $0, 0) }.result ? total : (try? storedBytes(of: families)) ?? total
+            let contents = try export(
+                families, ofAbout: bytes, from: snapshot, header: header.encodedAsVersion2, formats: formats,
+                to: directory, isBackup: member == nil)
+            if contents.stream != nil { isKept = true }
+            return contents
         }
-        defer { withExtendedLifetime(promise) {} }
-        let made = try host.exportSnapshot(for: member, formats: formats, to: directory, from: checkpoint)
-        return .init(header: made.header.encodedAsVersion2, manifests: made.manifests)
-    }
-
-    /// A snapshot lies on this node's disk until it has been read.
-    private func promiseRoomForSnapshot() throws -> DiskRoom.Promise {
-        let statistics = try engine.statistics()
-        // What the files hold is more than what is alive in them, and quickly known.
-        let most = statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes)
-        let quick: (result: Bool, promise: DiskRoom.Promise) = space.room.promise { room in
-            most <= room ? (true, most) : (false, 0)
-        }
-        if quick.result { return quick.promise }
-        let snapshot = try engine.snapshot()
-        defer { snapshot.close() }
-        let needed = try SnapshotHeader.read(layout, in: snapshot).families.reduce(UInt64(0)) {
-            try $0.addingClamped(engine.statistics(of: $1).bytes)
-        }
-        return try promiseRoom(for: "a snapshot", needed)
-    }
-
-    /// A copy of the group lies on this node's disk until it has been read. Its files hold what the engine's hold.
-    private func promiseRoomForCopy() throws -> DiskRoom.Promise {
-        let statistics = try engine.statistics()
-        return try promiseRoom(
-            for: "a copy", statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes))
-    }
-
-    /// An export lies on this node's disk until it has been read. Clients must not pay for it.
-    func promiseRoom(for what: String, _ needed: UInt64) throws -> DiskRoom.Promise {
-        try space.room.promise { room in
-            guard needed <= room else {
-                exports.removeKept()
-                throw KvError(
-                    .noSpace,
-                    """
-                    \(what) needs about \(needed >> 20) MiB of temporary disk space on the node, but only \
-                    \(room >> 20) MiB are available
-                    """
-                )
-            }
-            return ((), needed)
-        }.promise
     }
 }

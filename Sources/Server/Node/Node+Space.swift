@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import Logging
 internal import RaftHost
 internal import RaftLog
 internal import Synchronization
@@ -59,6 +60,7 @@ extension Node {
             }
             ledger.record(report, of: id, now: HostClock.monotonic())
         }
+        if exports.closeStreams(where: space.exceeds) { log.warning("closed a streamed export to free disk space") }
         if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }
     }
 

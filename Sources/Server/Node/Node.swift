@@ -142,7 +142,6 @@ final class Node<Machine: StateMachine>: Sendable {
         spaceTask = Task {
             await space.reclaim {
                 exports.removeKept()
-                if let bytes = space.streamCutoffBytes { exports.closeStreams(begunWithFree: bytes) }
                 staging.removeLeftovers(but: [])
             }
         }

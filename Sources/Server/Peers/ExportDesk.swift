@@ -22,12 +22,16 @@ final class ExportDesk: Sendable {
         let header: [UInt8]
         let manifests: [FamilyManifest]
         var stream: StreamedExport?
+        /// Set for a stream.
+        var allowance: StreamAllowance?
     }
 
     /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB. Larger pieces are copied more often.
     private static let pieceBytes: Int = 240 << 10
     /// A reader that takes nothing for so long is dropped: its export is kept as long as it reads.
     private static let stallMax: Duration = .seconds(60)
+    private static let missing: KvError = KvError(
+        .notFound, "no such export or file; the export has expired, or was closed because the node needs disk space")
 
     private struct Export {
         let staging: StagingArea
@@ -35,8 +39,7 @@ final class ExportDesk: Sendable {
         var header: [UInt8]
         var manifests: [FamilyManifest]
         var stream: StreamedExport?
-        /// The free disk space when a stream began.
-        var freeBytes: UInt64?
+        var allowance: StreamAllowance?
     }
 
     private struct State {
@@ -100,15 +103,15 @@ final class ExportDesk: Sendable {
     /// Room is short.
     func removeKept() { remove { $0.removeKept() } }
 
-    /// An open snapshot keeps deletes from freeing space.
-    ///
-    /// - Parameter bytes: only streams that began with at least this much free disk space are closed.
-    func closeStreams(begunWithFree bytes: UInt64 = 0) {
-        let open = state.withLock { $0.exports.filter { $1.stream != nil && $1.freeBytes ?? 0 >= bytes } }
+    /// Returns whether it closed any.
+    @discardableResult
+    func closeStreams(where isExceeded: (StreamAllowance) -> Bool = { _ in true }) -> Bool {
+        let closing = state.withLock { $0.exports.compactMapValues(\.allowance) }.filter { isExceeded($1) }.map(\.key)
         remove { table in
-            for id in open.keys { table.failed(id) }
-            return Array(open.keys)
+            for id in closing { table.failed(id) }
+            return closing
         }
+        return !closing.isEmpty
     }
 
     private func make(_ id: UInt64, in staging: StagingArea, _ make: @escaping Make) async throws -> ExportOffer {
@@ -127,9 +130,10 @@ final class ExportDesk: Sendable {
                 made = .success(
                     Export(
                         staging: staging, directory: place, header: contents.header, manifests: contents.manifests,
-                        stream: contents.stream, freeBytes: diskFreeBytes(place)))
+                        stream: contents.stream, allowance: contents.allowance))
             } catch { made = .failure(error) }
             let isOver = state.withLock { state in
+                if (try? made.get())?.stream != nil { state.table.restrict(id, to: ChunkFormat.portable) }
                 let form = (try? made.get())?.manifests.first?.format ?? format
                 if let wanted = state.table.format(of: id), wanted != form { return false }
                 state.making[id] = nil
@@ -202,7 +206,7 @@ final class ExportDesk: Sendable {
             guard state.table.beginRead(part.id) else { return nil }
             return ("\(export.directory)/\(part.family)/\(files[part.file].name)", export.stream)
         }
-        guard let (path, stream) = found else { throw KvError(.notFound, "no such export, or no such file in it") }
+        guard let (path, stream) = found else { throw Self.missing }
         defer {
             state.withLock { $0.table.endRead(part.id, now: HostClock.monotonic()) }
         }
@@ -212,7 +216,7 @@ final class ExportDesk: Sendable {
             var chunk: ArraySlice<UInt8> = []
             if let stream {
                 guard let bytes = try await offload({ try stream.chunk(part.file, ofFamily: part.family) }) else {
-                    throw KvError(.notFound, "the export was closed")
+                    throw Self.missing
                 }
                 chunk = bytes.dropFirst(Int(clamping: part.offset))
             }

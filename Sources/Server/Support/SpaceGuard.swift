@@ -13,6 +13,7 @@ package final class SpaceGuard: Sendable {
     private struct State {
         var gauge: SpaceGauge
         var report: SpaceReport?
+        var isStalled: Bool = false
         var hasFailedWrite: Bool = false
     }
 
@@ -23,6 +24,7 @@ package final class SpaceGuard: Sendable {
     private static let fillBytes: UInt64 = 4 << 20
     /// Snapshots and other files can free space without a write, so an idle node compacts too, but less often.
     private static let idleCompactionRounds: Int = 5
+    private static let exportMarginBytes: UInt64 = 24 << 20
 
     private let directory: NodeDirectory
     private let engine: any StorageEngine
@@ -58,8 +60,16 @@ package final class SpaceGuard: Sendable {
 
     var hasRoom: Bool { Self.room(directory, beside: lowBytes).map { $0 > 0 } ?? true }
 
-    /// While the recovery space is in use, a streamed export may cost 4 MiB of it.
-    var streamCutoffBytes: UInt64? { gauge.level >= .deletesOnly ? directory.freeBytes.map { $0 + (4 << 20) } : nil }
+    /// An export's files stop growing before the group would refuse writes.
+    var hasSpaceForExport: Bool { Self.room(directory, beside: lowBytes).map { $0 > Self.exportMarginBytes } ?? true }
+
+    func streamAllowance(yieldsToWrites: Bool) -> StreamAllowance {
+        StreamAllowance(freeBytes: freeBytes, gauge, yieldsToWrites: yieldsToWrites)
+    }
+
+    func exceeds(_ allowance: StreamAllowance) -> Bool {
+        allowance.isExceeded(freeBytes: freeBytes, level: gauge.level, isStalled: state.withLock { $0.isStalled })
+    }
 
     private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
         directory.freeBytes.map { $0 - min($0, lowBytes) }
@@ -95,7 +105,7 @@ package final class SpaceGuard: Sendable {
         }
         var report = gauge.report(sample, applied: applied)
         report.fileSystem = fileSystem
-        state.withLock { ($0.gauge, $0.report) = (gauge, report) }
+        state.withLock { ($0.gauge, $0.report, $0.isStalled) = (gauge, report, isStalled) }
         if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
         if report.level != .normal, !wasShort {
             log.error("the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed")

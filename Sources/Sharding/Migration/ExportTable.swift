@@ -136,6 +136,9 @@ public struct ExportTable: Sendable {
     /// The form that a shared export must have. Whoever is making it in another one begins again.
     public func format(of number: UInt64) -> String? { exports[number]?.subject?.formats.first }
 
+    /// Records that the export could be made only in a format that every receiver supports.
+    package mutating func restrict(_ number: UInt64, to format: String) { exports[number]?.subject?.formats = [format] }
+
     /// The number under which a shard's files are kept.
     public func kept(_ shard: ShardEpoch) -> UInt64? { exports.first { $0.value.kept?.shard == shard }?.key }
 

@@ -200,17 +200,20 @@ public struct TransferPlan: Sendable {
             }
         }
         var fitting: [Place: (file: FamilyManifest.File, bytes: UInt64)] = [:]
-        var (needed, neededHere) = (UInt64(0), UInt64(0))
+        var (needed, loading) = (UInt64(0), UInt64(0))
         for (family, manifest) in offer.manifests.enumerated() {
             for file in manifest.files {
                 let place = Place(family: family, name: file.name)
                 // The same in every respect: what has come of it is its beginning. Its sum is checked when it is loaded.
                 if let present = here[place], present.file == file { fitting[place] = present }
                 needed = Self.sum(needed, file.bytes)
-                neededHere = Self.sum(neededHere, file.bytes)
-                if !ChunkFormat.becomesTables(manifest.format) { neededHere = Self.sum(neededHere, file.bytes) }
+            }
+            // One family at a time exists both as files and in the engine.
+            if !ChunkFormat.becomesTables(manifest.format) {
+                loading = max(loading, manifest.files.reduce(0) { Self.sum($0, $1.bytes) })
             }
         }
+        let neededHere = Self.sum(needed, loading)
         here = fitting
         made.formIntersection(fitting.keys)
         copied = fitting.values.reduce(0) { $0 + $1.bytes }

@@ -27,7 +27,7 @@ package struct SpaceGauge: Sendable {
     private static let removalBytes: Int = 12 << 20
     private static let removalBudgetBytes: Int = 1 << 20
     /// New data is refused below this much usable space, and accepted again from twice as much.
-    private static let usableBytesMin: Int = 8 << 20
+    static let usableBytesMin: Int = 8 << 20
     /// A row may take twice its size, in a WAL or in half-empty pages. Requests and their expansion get half each.
     private static let budgetDivisor: Int = 4
     /// Larger than any row or log entry.

@@ -6,6 +6,7 @@ internal import FlotillaSharding
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
+internal import RaftHost
 internal import RaftLog
 internal import SwiftProtobuf
 internal import Wire
@@ -150,9 +151,15 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             id: request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
             length: request.length)
         let principal: Principal = RoutedCall.principal
-        try await node.exports.read(part) { piece in
-            try node.access.authorizer.require(.admin, of: principal)
-            try await send(piece)
+        do {
+            try await node.exports.read(part) { piece in
+                try node.access.authorizer.require(.admin, of: principal)
+                try await send(piece)
+            }
+        } catch let error as EngineError {
+            // A streamed export reads from the engine.
+            node.host?.noteDamage(error)
+            throw error
         }
     }
 

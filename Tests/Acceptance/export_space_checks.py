@@ -1,0 +1,69 @@
+"""Backups and rebuilds on disks that have no space for a second copy of the data."""
+
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+from checks import check
+from harness import MIXED, PROGRAM, require, wait_for
+from small_disks import small_disks
+
+SLOW = "it fills a disk"
+
+
+def backup_command(cluster):
+    return ["backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup"]
+
+
+@check(["rocksdb"], slow=SLOW)
+def small_disk_streams_compressed_rows_when_their_files_outgrow_it(engine):
+    with small_disks(engine, [600]) as disks:
+        cluster, node = disks.cluster, disks.nodes[0]
+        for number in range(200):
+            disks.run([("SET", f"key{number}", bytes(1_000_000))])
+        cluster.run("group", "compact", "--force")
+        disks.leave_free(node, 60)
+        cluster.run(*backup_command(cluster))
+        cluster.run("snapshot", "verify", f"{cluster.path}/backup")
+        require("exporting without files" in node.log_text(), "the disk had space for the export")
+        require("nearly full" not in node.log_text(), "the export filled the disk")
+
+
+@check(["lmdb", "sqlite"], slow=SLOW)
+def small_disk_ends_a_slow_backup_before_it_refuses_writes(engine):
+    with small_disks(engine, [400]) as disks:
+        cluster, node = disks.cluster, disks.nodes[0]
+        for number in range(100):
+            disks.run([("SET", f"key{number}", os.urandom(1_000_000))])
+        cluster.run("group", "compact", "--force")
+        disks.leave_free(node, 80)
+        with subprocess.Popen([PROGRAM, *backup_command(cluster), "--rate=1MiB"]) as backup:
+            try:
+                wait_for("the stream", lambda: "exporting without files" in node.log_text())
+                for number in range(2_000):
+                    if "closed a streamed export" in node.log_text():
+                        return
+                    disks.run([("SET", f"key{number % 100}", os.urandom(250_000))])
+                    time.sleep(0.03)
+                require(False, "the stream stayed open")
+            finally:
+                backup.terminate()
+
+
+@check([*MIXED, "mixed"], slow=SLOW)
+def small_disk_takes_a_rebuilt_replica_that_fills_more_than_half(engine):
+    with small_disks(engine, [400, 400, 400], shards=16) as disks:
+        cluster, lost = disks.cluster, disks.nodes[2]
+        for number in range(1_000):
+            disks.run([("SET", f"key{number}", os.urandom(100_000))])
+        lost.kill()
+        for path in Path(lost.directory).iterdir():
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+        lost.start()
+        wait_for("the wiped node", lambda: "member replace" in lost.log_text())
+        for node, free in zip(disks.nodes, (30, 30, 140), strict=True):
+            disks.leave_free(node, free)
+        cluster.run("group", "member", "replace", "2", "--gid", "100", timeout=120)
+        cluster.wait_replicas_agree(100)
