@@ -7,7 +7,8 @@ import time
 from pathlib import Path
 
 from checks import check
-from harness import MIXED, PROGRAM, require, wait_for
+from harness import MIXED, PROGRAM, own_mounts, require, wait_for
+from managed_cluster import ManagedCluster
 from small_disks import small_disks
 
 SLOW = "it fills a disk"
@@ -39,17 +40,19 @@ def small_disk_ends_a_slow_backup_before_it_refuses_writes(engine):
             disks.run([("SET", f"key{number}", os.urandom(1_000_000))])
         cluster.run("group", "compact", "--force")
         disks.leave_free(node, 80)
-        with subprocess.Popen([PROGRAM, *backup_command(cluster), "--rate=1MiB"]) as backup:
+        command = [PROGRAM, *backup_command(cluster), "--rate=512KiB"]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as backup:
             try:
                 wait_for("the stream", lambda: "exporting without files" in node.log_text())
                 for number in range(2_000):
-                    if "closed a streamed export" in node.log_text():
-                        return
+                    if backup.poll() is not None:
+                        break
                     disks.run([("SET", f"key{number % 100}", os.urandom(250_000))])
                     time.sleep(0.03)
-                require(False, "the stream stayed open")
             finally:
                 backup.terminate()
+            errors = backup.stderr.read()
+        require("would fill the disk" in errors, errors)
 
 
 @check([*MIXED, "mixed"], slow=SLOW)
@@ -67,3 +70,29 @@ def small_disk_takes_a_rebuilt_replica_that_fills_more_than_half(engine):
             disks.leave_free(node, free)
         cluster.run("group", "member", "replace", "2", "--gid", "100", timeout=120)
         cluster.wait_replicas_agree(100)
+
+
+@check(["rocksdb"], slow=SLOW)
+def small_disk_of_a_host_delays_its_rebuild_until_it_grows(engine):
+    own_mounts()
+    with ManagedCluster(engine) as cluster:
+        cluster.init("--shards", "16")
+        # The files fit, but each value takes a whole page in LMDB.
+        for batch in range(4):
+            cluster.put_many([(f"key{batch}-{number}", "x" * 2_100) for number in range(10_000)])
+        cluster.run("group", "compact", "--force", timeout=240)
+        host = cluster.hosts[2]
+        host.crash()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=190m", "tmpfs", host.directory], check=True)
+        try:
+            host.engine = "lmdb"
+            host.start()
+            wait_for("the refusal", lambda: any("rows do not fit" in each.log_text() for each in cluster.hosts), 120)
+            wait_for("the reason", lambda: "too little space" in str(cluster.overview()))
+            subprocess.run(["mount", "-o", "remount,size=400m", host.directory], check=True)
+            cluster.wait_placed(seconds=180)
+            health = str(cluster.cli("health"))
+            require("nearly full" not in health, health)
+        finally:
+            host.crash()
+            subprocess.run(["umount", "--lazy", host.directory], check=False)

@@ -87,6 +87,7 @@ struct ModelCluster {
                 commitIndex: 1, lastApplied: 1, firstIndex: 1, lastIndex: 1, leaderID: leader, members: list)
             status.alarms = disputing.contains($0.name) ? [.init(.shardMismatch, "")] : alarms
             status.isShortOfSpace = full.contains($0.host ?? "")
+            if status.isShortOfSpace { status.lastApplied = 0 }
             status.storageBytes = group.gid == .controller ? 0 : groupBytes
             return status
         }

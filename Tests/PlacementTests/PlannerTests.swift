@@ -119,6 +119,16 @@ import Testing
         #expect(try #require(cluster.replicas.first { $0.state == .joining }).host != small)
     }
 
+    @Test func memberWithoutSpaceToCatchUpMovesOnceAHostIsFree() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.full = ["h2"]
+        cluster.run(10)
+        #expect(cluster.waits.contains("too little disk space"))
+        cluster.add()
+        cluster.run(30)
+        #expect(cluster.registry[group: .controller]?.staying.map(\.host) == ["h0", "h1", "h3"])
+    }
+
     @Test func concurrentRebuildsDoNotCountTheSameFreeSpace() throws {
         var cluster = ModelCluster(hosts: 4)
         (cluster.groupBytes, cluster.catchesUp, cluster.down) = (10 << 30, false, ["h3"])

@@ -5,9 +5,12 @@ import Testing
 @Suite struct StreamAllowanceTests {
     private func closes(from start: Int, to end: Int, isBackup: Bool = false, isStalled: Bool = false) -> Bool {
         var gauge = SpaceGauge(headroomBytes: 0)
-        let allowance = StreamAllowance(freeBytes: start << 20, gauge, yieldsToWrites: isBackup)
-        let level = gauge.report(SpaceGauge.Sample(freeBytes: end << 20), applied: 0).level
-        return allowance.isExceeded(freeBytes: end << 20, level: level, isStalled: isStalled)
+        var sample = SpaceGauge.Sample(freeBytes: start << 20)
+        _ = gauge.report(sample, applied: 0)
+        let allowance = StreamAllowance(gauge, yieldsToWrites: isBackup)
+        (sample.freeBytes, sample.isStalled) = (end << 20, isStalled)
+        _ = gauge.report(sample, applied: 0)
+        return allowance.isExceeded(by: gauge)
     }
 
     @Test func onlyABackupEndsBeforeWritesAreRefused() {

@@ -207,6 +207,15 @@ import Testing
         }
     }
 
+    @Test func shortageBlocksAReplicaUntilAnOfferFits() {
+        var shortages = Shortages()
+        let snapshot = ExportQuestion.snapshot(for: Incarnation(high: 1, low: 1))
+        shortages.note(snapshot, takes: 100, now: 0)
+        #expect(shortages.blockReplica(needsShard: false, room: 99, now: 1))
+        shortages.forget(snapshot)
+        #expect(!shortages.blockReplica(needsShard: false, room: 0, now: 1))
+    }
+
     @Test func onlyTheLargestFamilyOfASnapshotCountsTwice() {
         let manifests = ([100, 300, 200] as [UInt64]).map { Self.manifest([("a", $0)], format: ChunkFormat.portable) }
         var plan = Self.plan([Self.one])

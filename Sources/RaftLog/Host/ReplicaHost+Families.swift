@@ -56,10 +56,18 @@ extension ReplicaHost {
     public func install(
         _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String
     ) throws(EngineError) {
+        try install(header, manifests: manifests, from: directory) { _ in true }
+    }
+
+    /// - Parameter fits: is called before each family is loaded.
+    package func install(
+        _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String, fits: (FamilyManifest) -> Bool
+    ) throws(EngineError) {
         guard manifests.count == header.families.count else { throw .corruption(place: "snapshot header") }
         var loaded: [FamilyID] = []
         do throws(EngineError) {
             for (number, manifest) in manifests.enumerated() {
+                guard fits(manifest) else { throw .noSpace(place: directory) }
                 loaded.append(try load(manifest, from: "\(directory)/\(number)"))
                 removeTree("\(directory)/\(number)", itself: true)
             }

@@ -30,22 +30,27 @@ extension Node {
             let source = watched { [space] in space.hasSpaceForExport }
             do {
                 let manifests = try families.enumerated().map {
-                    try host.export($1, from: source, formats: formats, to: "\(directory)/\($0)")
+                    // A small family ends before its first check.
+                    guard $0 == 0 || space.hasSpaceForExport else { throw EngineError.noSpace(place: directory) }
+                    return try host.export($1, from: source, formats: formats, to: "\(directory)/\($0)")
                 }
                 return ExportDesk.Contents(header: header, manifests: manifests)
             } catch let error as EngineError where error.isForWantOfRoom { removeTree(directory, itself: false) }
         }
         log.info("exporting without files, because they do not fit on the disk")
         exports.removeKept()
-        let allowance = space.streamAllowance(yieldsToWrites: isBackup)
+        let refusal = KvError(
+            .noSpace,
+            "writes during the export would fill the disk of \(options.address); free disk space, or write less")
+        guard let allowance = space.streamAllowance(isBackup: isBackup) else { throw refusal }
         do {
-            let source = watched { [space] in !space.exceeds(allowance) }
+            let source = watched { [space] in !space.mustEndStream(allowance) }
             let stream = try StreamedExport(families, of: snapshot, scanning: source)
             return ExportDesk.Contents(
                 header: header, manifests: stream.manifests, stream: stream, allowance: allowance)
         } catch {
             guard error.isForWantOfRoom else { throw error }
-            throw KvError(.noSpace, "the node's disk became nearly full during the export; free disk space")
+            throw refusal
         }
     }
 

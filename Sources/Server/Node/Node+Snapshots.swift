@@ -59,6 +59,7 @@ extension Node: ReplicaTransport {
             order, from: [address], of: "the group", into: place, liveness: calls.liveness, pacer: pacer,
             space: space
         ) { self.isReceiving(turn) }
+        let available = space.transferBytes
         let fetched = try await run(fetch)
         defer { withExtendedLifetime(fetched.room) {} }
         let header = try SnapshotHeader(encoded: fetched.header)
@@ -68,7 +69,15 @@ extension Node: ReplicaTransport {
             try await offload { [integrity] in try integrity.markUnverified(at: header.applied.position.index) }
             await holdLogsIfUnverified()
         }
-        try await offloadLong { try host.install(header, manifests: fetched.manifests, from: place) }
+        do {
+            try await offloadLong { [space] in
+                try host.install(header, manifests: fetched.manifests, from: place, fits: space.canLoad)
+            }
+        } catch let error as EngineError where error.isForWantOfRoom {
+            // The real need is unknown.
+            space.noteShortage(of: order.what, taking: available.addingClamped(available / 2))
+            return "its rows do not fit into the \(available >> 20) MiB that were free; free disk space"
+        }
         refreshKnownVersion()
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(Self.forms(fetched.manifests)))")
         return nil
@@ -175,7 +184,7 @@ extension Node: ReplicaTransport {
             let statistics = try engine.statistics()
             let total = statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes)
             let bytes =
-                space.room.promise { (total <= $0, 0) }.result ? total : (try? storedBytes(of: families)) ?? total
+                total <= space.transferBytes ? total : (try? storedBytes(of: families)) ?? total
             let contents = try export(
                 families, ofAbout: bytes, from: snapshot, header: header.encodedAsVersion2, formats: formats,
                 to: directory, isBackup: member == nil)

@@ -60,7 +60,9 @@ extension Node {
             }
             ledger.record(report, of: id, now: HostClock.monotonic())
         }
-        if exports.closeStreams(where: space.exceeds) { log.warning("closed a streamed export to free disk space") }
+        if exports.closeStreams(where: space.mustEndStream) {
+            log.warning("closed a streamed export to free disk space")
+        }
         if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }
     }
 

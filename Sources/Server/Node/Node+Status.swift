@@ -1,5 +1,4 @@
 internal import Engines
-internal import FlotillaSharding
 internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
@@ -40,7 +39,8 @@ extension Node {
             status.storageFree = space.freeBytes
             status.filesystem = space.name
         }
-        status.isShortOfSpace = space.isShort || space.obstacle(to: .snapshot(for: incarnation)) != nil
+        status.isShortOfSpace =
+            space.isShort || space.lacksSpaceToCatchUp(needsShard: self.host?.status.waitsFor != nil)
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)

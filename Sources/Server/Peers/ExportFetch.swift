@@ -136,7 +136,9 @@ final class ExportFetch: Sendable {
                     let (lacked, isBusy) = state.withLock { ($0.plan.roomLacked, $0.plan.wasTurnedAway) }
                     if let lacked { space.noteShortage(of: order.what, taking: lacked) }
                     throw MoveObstacle(text: sentence, lacksRoom: lacked != nil || !space.hasRoom, isBusy: isBusy)
-                case .arrange(let families, let keeping): try arrange(families, keeping)
+                case .arrange(let families, let keeping):
+                    space.forgetShortage(of: order.what)
+                    try arrange(families, keeping)
                 default: carryOut(step)
                 }
             }

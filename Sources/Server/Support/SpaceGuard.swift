@@ -13,7 +13,7 @@ package final class SpaceGuard: Sendable {
     private struct State {
         var gauge: SpaceGauge
         var report: SpaceReport?
-        var isStalled: Bool = false
+        var backupsResumeAt: Milliseconds = 0
         var hasFailedWrite: Bool = false
     }
 
@@ -25,6 +25,7 @@ package final class SpaceGuard: Sendable {
     /// Snapshots and other files can free space without a write, so an idle node compacts too, but less often.
     private static let idleCompactionRounds: Int = 5
     private static let exportMarginBytes: UInt64 = 24 << 20
+    private static let backupPause: Milliseconds = 30_000
 
     private let directory: NodeDirectory
     private let engine: any StorageEngine
@@ -63,12 +64,27 @@ package final class SpaceGuard: Sendable {
     /// An export's files stop growing before the group would refuse writes.
     var hasSpaceForExport: Bool { Self.room(directory, beside: lowBytes).map { $0 > Self.exportMarginBytes } ?? true }
 
-    func streamAllowance(yieldsToWrites: Bool) -> StreamAllowance {
-        StreamAllowance(freeBytes: freeBytes, gauge, yieldsToWrites: yieldsToWrites)
+    /// Rows can take more space in the engine than in their files, so a snapshot that has fitted may not load.
+    func canLoad(_ manifest: FamilyManifest) -> Bool {
+        ChunkFormat.becomesTables(manifest.format)
+            || manifest.fileBytes <= Self.room(directory, beside: lowBytes) ?? .max
     }
 
-    func exceeds(_ allowance: StreamAllowance) -> Bool {
-        allowance.isExceeded(freeBytes: freeBytes, level: gauge.level, isStalled: state.withLock { $0.isStalled })
+    /// The bytes that a new transfer may take.
+    var transferBytes: UInt64 { room.promise { ($0, 0) }.result }
+
+    /// Returns `nil` for a backup soon after a stream was ended, while the engine may still hold that space. It blocks.
+    func streamAllowance(isBackup: Bool) -> StreamAllowance? {
+        if isBackup, HostClock.monotonic() < state.withLock({ $0.backupsResumeAt }) { return nil }
+        return StreamAllowance(currentGauge(), yieldsToWrites: isBackup)
+    }
+
+    /// It blocks.
+    func mustEndStream(_ allowance: StreamAllowance) -> Bool {
+        // The latest measurement may be older than the allowance.
+        guard allowance.isExceeded(by: gauge), allowance.isExceeded(by: currentGauge()) else { return false }
+        state.withLock { $0.backupsResumeAt = HostClock.monotonic() + Self.backupPause }
+        return true
     }
 
     private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
@@ -80,9 +96,16 @@ package final class SpaceGuard: Sendable {
         shortages.withLock { $0.note(what, takes: bytes, now: HostClock.monotonic()) }
     }
 
+    func forgetShortage(of what: ExportQuestion) { shortages.withLock { $0.forget(what) } }
+
+    func lacksSpaceToCatchUp(needsShard: Bool) -> Bool {
+        let left = transferBytes
+        return shortages.withLock { $0.blockReplica(needsShard: needsShard, room: left, now: HostClock.monotonic()) }
+    }
+
     /// The reason not to request the export now, or `nil` if it may fit.
     func obstacle(to what: ExportQuestion) -> String? {
-        let left = room.promise { ($0, 0) }.result
+        let left = transferBytes
         return shortages.withLock { $0.obstacle(to: what, room: left, now: HostClock.monotonic()) }
     }
 
@@ -97,20 +120,31 @@ package final class SpaceGuard: Sendable {
     func measure(applied: LogIndex, isStalled: Bool) -> SpaceReport {
         var gauge = gauge
         let wasShort = gauge.level != .normal
+        var report = gauge.report(sample(isStalled: isStalled), applied: applied)
+        report.fileSystem = fileSystem
+        state.withLock { ($0.gauge, $0.report) = (gauge, report) }
+        if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
+        if report.level != .normal, !wasShort {
+            log.error("the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed")
+        }
+        return report
+    }
+
+    private func sample(isStalled: Bool) -> SpaceGauge.Sample {
         var sample = SpaceGauge.Sample(freeBytes: freeBytes)
         sample.isStalled = isStalled
         if gauge.isLimited(freeBytes: sample.freeBytes) {
             sample.engine = try? engine.statistics()
             sample.extents = try? (engine as? any FragmentingEngine)?.freeExtents()
         }
-        var report = gauge.report(sample, applied: applied)
-        report.fileSystem = fileSystem
-        state.withLock { ($0.gauge, $0.report, $0.isStalled) = (gauge, report, isStalled) }
-        if report.level == .normal, wasShort { log.info("disk space is available again in \(directory.path)") }
-        if report.level != .normal, !wasShort {
-            log.error("the disk of \(directory.path) is nearly full; only deletes are accepted until space is freed")
-        }
-        return report
+        return sample
+    }
+
+    /// Measures without publishing the result.
+    private func currentGauge() -> SpaceGauge {
+        var gauge = gauge
+        _ = gauge.report(sample(isStalled: gauge.isStalled), applied: 0)
+        return gauge
     }
 
     private var freeBytes: Int {

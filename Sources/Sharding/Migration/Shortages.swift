@@ -16,6 +16,19 @@ public struct Shortages: Sendable {
         known.append((what, bytes, now + Self.memory))
     }
 
+    /// An offer has fitted.
+    package mutating func forget(_ what: ExportQuestion) { known.removeAll { $0.what == what } }
+
+    /// Whether the replica cannot catch up for lack of space.
+    ///
+    /// - Parameter needsShard: its next log entry waits for a shard.
+    package func blockReplica(needsShard: Bool, room: UInt64, now: Milliseconds) -> Bool {
+        known.contains {
+            let isNeeded = if case .snapshot = $0.what { true } else { needsShard }
+            return isNeeded && $0.until > now && $0.bytes > room
+        }
+    }
+
     /// Why not to ask for it; `nil`: it may fit.
     public func obstacle(to what: ExportQuestion, room: UInt64, now: Milliseconds) -> String? {
         known.first { $0.what == what && $0.until > now && $0.bytes > room }

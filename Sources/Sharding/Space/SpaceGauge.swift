@@ -43,6 +43,9 @@ package struct SpaceGauge: Sendable {
     package let floorBytes: Int
     private let shares: Int
     package private(set) var level: SpaceReport.Level = .normal
+    /// As in the latest sample.
+    private(set) var freeBytes: Int = SpaceReport.unlimitedBytes
+    package private(set) var isStalled: Bool = false
     /// Negative below the floor.
     package private(set) var usableBytes: Int = SpaceReport.unlimitedBytes
     /// The size of the engine's files before the current shortage.
@@ -66,6 +69,7 @@ package struct SpaceGauge: Sendable {
     package func isLimited(freeBytes: Int) -> Bool { freeBytes - floorBytes < SpaceReport.ampleBytes }
 
     package mutating func report(_ sample: Sample, applied: LogIndex) -> SpaceReport {
+        (freeBytes, isStalled) = (sample.freeBytes, sample.isStalled)
         var rowBytesMax: Int?
         let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)
         if let extents = sample.extents {

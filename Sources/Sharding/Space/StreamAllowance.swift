@@ -4,20 +4,19 @@ package struct StreamAllowance: Sendable {
     private static let recoveryBytesMax: Int = 4 << 20
 
     private let initialFreeBytes: Int
-    private let costBytesMax: Int
+    private let usableBytesMin: Int
 
-    /// - Parameters:
-    ///   - freeBytes: including the reserve file.
-    ///   - yieldsToWrites: the stream ends before it makes the group refuse new data.
-    package init(freeBytes: Int, _ gauge: SpaceGauge, yieldsToWrites: Bool) {
-        let spare = freeBytes - gauge.floorBytes - SpaceGauge.usableBytesMin
-        initialFreeBytes = freeBytes
+    /// - Parameter yieldsToWrites: the stream ends before it makes the group refuse new data.
+    package init(_ gauge: SpaceGauge, yieldsToWrites: Bool) {
+        let spare = gauge.usableBytes - SpaceGauge.usableBytesMin
+        initialFreeBytes = gauge.freeBytes
         // A disk that is full already must still be backed up.
-        costBytesMax = yieldsToWrites && spare >= SpaceGauge.usableBytesMin ? spare / 4 * 3 : .max
+        let yields = yieldsToWrites && spare >= SpaceGauge.usableBytesMin
+        usableBytesMin = yields ? SpaceGauge.usableBytesMin + min(spare, SpaceReport.ampleBytes) / 4 : .min
     }
 
-    /// - Parameter isStalled: the writer is waiting for space.
-    package func isExceeded(freeBytes: Int, level: SpaceReport.Level, isStalled: Bool) -> Bool {
-        isStalled || initialFreeBytes - freeBytes >= (level >= .deletesOnly ? Self.recoveryBytesMax : costBytesMax)
+    package func isExceeded(by gauge: SpaceGauge) -> Bool {
+        if gauge.isStalled || gauge.usableBytes < usableBytesMin { return true }
+        return gauge.level >= .deletesOnly && initialFreeBytes - gauge.freeBytes >= Self.recoveryBytesMax
     }
 }

@@ -85,12 +85,12 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             response.reason = "the snapshot belongs to another group or cluster"
         } else if request.toIncarnation.array != node.incarnation.bytes {
             response.reason = "the snapshot is for an earlier incarnation of this node; its disk was lost"
-        } else if let reason = try await node.fetchSnapshot(
-            from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
-        {
-            response.reason = reason
         } else {
-            response.accepted = true
+            do {
+                let reason = try await node.fetchSnapshot(
+                    from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
+                (response.accepted, response.reason) = (reason == nil, reason ?? "")
+            } catch let obstacle as MoveObstacle where obstacle.lacksRoom { response.reason = obstacle.text }
         }
         return response
     }

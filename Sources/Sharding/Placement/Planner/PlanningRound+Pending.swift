@@ -63,8 +63,13 @@ extension PlanningRound {
         case .joining:
             if member?.isVoter == true { return .member }
             guard let host = host(of: replica), host.state == .active else { return .abandoned }
-            if fullHosts.contains(host.id), bestHost(for: group, replacing: group[replica: replica.replaces]) != nil {
+            // It waits for space only if its group needs it and has no other host.
+            if isShortOfSpace(replica),
+                view.healthy(group.members).count >= wanted
+                    || bestHost(for: group, replacing: group[replica: replica.replaces]) != nil
+            {
                 failedHosts.append(host.id)
+                wait(group.name, "a new replica does not fit on the disk of \(host.address)")
                 return .abandoned
             }
             let timeout = isDown(host) ? min(replaceAfter, planner.timing.joinTimeout) : planner.timing.joinTimeout

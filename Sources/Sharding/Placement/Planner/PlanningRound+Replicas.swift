@@ -45,6 +45,8 @@ extension PlanningRound {
                 note(group.name, "\(verb) the replica on \(place(of: replica))")
             } else if group.members.count < wanted {
                 needs.append((.addMissing, healthy.count, group, nil))
+            } else if let full = unhealthy.first(where: isShortOfSpace), bestHost(for: group, replacing: full) != nil {
+                needs.append((.drain, healthy.count, group, full))
             } else if let replica = unhealthy.first(where: { !mustMove($0) }) {
                 explainWait(for: replica, of: group)
             } else if let moving = unhealthy.first ?? group.members.first(where: mustMove) {
@@ -61,6 +63,9 @@ extension PlanningRound {
 
     private mutating func explainWait(for replica: ManagedReplica, of group: ManagedGroup) {
         let subject = "the replica on \(place(of: replica))"
+        if isShortOfSpace(replica) {
+            return wait(group.name, "\(subject) has too little disk space to catch up; free some, or add a host")
+        }
         guard let missing = missingTime(of: replica) else { return note(group.name, "\(subject) is not ready") }
         if report(of: replica)?.condition == .failed { return note(group.name, "\(subject) has failed") }
         let outlook =

@@ -88,6 +88,10 @@ struct PlanningRound {
         planner.missingSince[replica.name].map { now - min(now, $0) }
     }
 
+    func isShortOfSpace(_ replica: ManagedReplica) -> Bool {
+        statuses[replica.gid]?.contains { $0.id == replica.id && $0.isShortOfSpace } ?? false
+    }
+
     func dataBytes(of gid: GroupID) -> UInt64 {
         planner.views[gid].map { $0.leader.storageBytes - min($0.leader.storageBytes, $0.leader.reusableBytes) } ?? 0
     }
