@@ -36,8 +36,8 @@ def small_disk_streams_compressed_rows_when_their_files_outgrow_it(engine):
 def small_disk_ends_a_slow_backup_before_it_refuses_writes(engine):
     with small_disks(engine, [400]) as disks:
         cluster, node = disks.cluster, disks.nodes[0]
-        for number in range(100):
-            disks.run([("SET", f"key{number}", os.urandom(1_000_000))])
+        for number in range(500):
+            disks.run([("SET", f"key{number}", os.urandom(250_000))])
         cluster.run("group", "compact", "--force")
         disks.leave_free(node, 80)
         command = [PROGRAM, *backup_command(cluster), "--rate=512KiB"]
@@ -47,7 +47,7 @@ def small_disk_ends_a_slow_backup_before_it_refuses_writes(engine):
                 for number in range(2_000):
                     if backup.poll() is not None:
                         break
-                    disks.run([("SET", f"key{number % 100}", os.urandom(250_000))])
+                    disks.run([("SET", f"key{number % 500}", os.urandom(250_000))])
                     time.sleep(0.03)
             finally:
                 backup.terminate()
