@@ -51,17 +51,17 @@ extension ReplicaHost {
         return try engine.export(family, from: snapshot, format: format, to: directory)
     }
 
-    /// Loads a received snapshot into unmapped families and hands it to the driver. It deletes each family's files once
-    /// they are loaded.
+    /// Loads a received snapshot into unmapped families and hands it to the driver.
     public func install(
         _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String
     ) throws(EngineError) {
-        try install(header, manifests: manifests, from: directory) { _ in true }
+        try install(header, manifests: manifests, from: directory, deletesLoadedFiles: false) { _ in true }
     }
 
     /// - Parameter fits: is called before each family is loaded.
     package func install(
-        _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String, fits: (FamilyManifest) -> Bool
+        _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String, deletesLoadedFiles: Bool,
+        fits: (FamilyManifest) -> Bool
     ) throws(EngineError) {
         guard manifests.count == header.families.count else { throw .corruption(place: "snapshot header") }
         var loaded: [FamilyID] = []
@@ -69,7 +69,7 @@ extension ReplicaHost {
             for (number, manifest) in manifests.enumerated() {
                 guard fits(manifest) else { throw .noSpace(place: directory) }
                 loaded.append(try load(manifest, from: "\(directory)/\(number)"))
-                removeTree("\(directory)/\(number)", itself: true)
+                if deletesLoadedFiles { removeTree("\(directory)/\(number)", itself: true) }
             }
         } catch {
             chores.post(.drop(loaded))

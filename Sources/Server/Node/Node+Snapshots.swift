@@ -71,7 +71,8 @@ extension Node: ReplicaTransport {
         }
         do {
             try await offloadLong { [space] in
-                try host.install(header, manifests: fetched.manifests, from: place, fits: space.canLoad)
+                try host.install(
+                    header, manifests: fetched.manifests, from: place, deletesLoadedFiles: true, fits: space.canLoad)
             }
         } catch let error as EngineError where error.isForWantOfRoom {
             // The real need is unknown.
