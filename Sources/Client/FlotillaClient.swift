@@ -39,6 +39,7 @@ public final class FlotillaClient: Sendable {
     @TaskLocal package static var caller: Int?
 
     let options: Options
+    let watchConnections: ConnectionPool
     private let controller: ControllerClient
     private let connections = Mutex<[String: [SessionStream?]]>([:])
     private let state: Mutex<ClientState>
@@ -50,6 +51,7 @@ public final class FlotillaClient: Sendable {
     /// - Parameter endpoints: addresses of the controller's nodes, HOST:PORT.
     public init(endpoints: [String], options: Options = Options()) {
         self.options = options
+        watchConnections = ConnectionPool(security: options.security.outgoing)
         controller = ControllerClient(endpoints: endpoints, deadline: options.deadline, security: options.security)
         state = Mutex(
             ClientState(
@@ -94,6 +96,7 @@ public final class FlotillaClient: Sendable {
         watcher.withLock { $0.take() }?.cancel()
         state.withLock { $0.watch = MapWatch() }
         for stream in connections.withLock({ $0.values.joined() }) { stream?.close() }
+        watchConnections.keepOnly([])
     }
 
     // MARK: - Operations
@@ -156,7 +159,7 @@ public final class FlotillaClient: Sendable {
 
     static var confused: ClientError { ClientError(.internal, "the server returned an unexpected response type") }
 
-    private func checkCanStart() throws(ClientError) {
+    func checkCanStart() throws(ClientError) {
         if isShutDown.load(ordering: .relaxed) {
             throw ClientError(.failedPrecondition, "the client was shut down; create a new one")
         }
@@ -317,10 +320,7 @@ public final class FlotillaClient: Sendable {
             switch wish {
             case .goOn: return routes
             case .wait: answer = await awaitMap(until: end)
-            case .ask:
-                answer = await askMap(patience: end - ClientClock.now)
-                state.withLock { $0.questionIsOver() }
-                listeners.tell(answer)
+            case .ask: answer = await askMapForAll(until: end)
             }
             switch answer {
             case .success(let map):
@@ -333,6 +333,20 @@ public final class FlotillaClient: Sendable {
                 }
             }
         }
+    }
+
+    /// Asks the controller briefly for a newer map, unless another caller has just done so.
+    func refreshMap() async {
+        let end = ClientClock.now + ClientState.mapPatience
+        guard state.withLock({ $0.wishForMap(beyond: nil, until: end, now: ClientClock.now) }) == .ask else { return }
+        if case .success(let map) = await askMapForAll(until: end) { adopt(map) }
+    }
+
+    private func askMapForAll(until end: Duration) async -> MapListeners.Answer {
+        let answer = await askMap(patience: end - ClientClock.now)
+        state.withLock { $0.questionIsOver() }
+        listeners.tell(answer)
+        return answer
     }
 
     private func tell(_ answer: MapListeners.Answer, to call: inout KvCall) -> KvCall.Step {

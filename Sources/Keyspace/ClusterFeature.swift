@@ -42,6 +42,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case wakeBatches
     /// The controller stores hosts and their replicas.
     case managedHosts
+    /// Shards record the changes of watched keys.
+    case watch
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -49,7 +51,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
-        case .groupScans, .movePriority, .managedHosts: .v4
+        case .groupScans, .movePriority, .managedHosts, .watch: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches: .v4
         }
@@ -81,6 +83,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .scriptBatches: "a script batch"
         case .wakeBatches: "waking several clients"
         case .managedHosts: "a managed host"
+        case .watch: "a watch"
         }
     }
 }

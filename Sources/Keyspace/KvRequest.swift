@@ -17,6 +17,8 @@ public struct KvRequest: Sendable, Equatable {
         case operation(Operation)
         /// A command batch in its log encoding.
         case batch([UInt8], SessionStamp?)
+        /// An encoded `HistoryQuery`.
+        case history([UInt8])
     }
 
     /// Chosen by the client, unique among its unanswered requests; the answer carries it.
@@ -32,6 +34,7 @@ public struct KvRequest: Sendable, Equatable {
             switch body {
             case .operation(let operation): operation
             case .batch(_, let stamp): .transact(KvTransaction([]), stamp)
+            case .history: .transact(KvTransaction([]), nil)
             }
         }
         set { body = .operation(newValue) }
@@ -54,6 +57,7 @@ public struct KvRequest: Sendable, Equatable {
     /// Bytes of keys and values in it, and something for what goes with them: what queues are bounded by.
     public var payloadBytes: Int {
         if case .batch(let bytes, _) = body { return bytes.count + Self.frameBytes }
+        if case .history(let bytes) = body { return bytes.count + Self.frameBytes }
         return switch operation {
         case .get(let key): key.count + Self.frameBytes
         case .closeSession(_, let token): token.count + Self.frameBytes

@@ -1,5 +1,6 @@
 internal import FlotillaAuth
 package import FlotillaDataModel
+package import FlotillaSharding
 package import Keyspace
 
 /// A decoded request on its way through the pipeline. One stage owns it at a time, so it needs no lock.
@@ -11,6 +12,8 @@ package final class Request: @unchecked Sendable {
         case closeSession(ShardID, token: [UInt8])
         /// Deletes a page of a shard's keys. The response is a page with the last deleted key, or an empty one at the end.
         case clear(ShardID, after: [UInt8])
+        /// Between nodes. The response is a value with the encoded pages.
+        case history(HistoryQuery)
     }
 
     enum Routing: Sendable {
@@ -54,6 +57,8 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var waitsForSpace: Bool = false
     /// It has entered `RequestPipeline.largeResults`, and leaves once it is applied.
     @exclusivity(unchecked) var holdsResultPlace: Bool = false
+    /// If set, a history poll reads only these shards.
+    @exclusivity(unchecked) var changedCursors: [HistoryQuery.Cursor]?
     /// Restores the tokens in a list of sessions.
     @exclusivity(unchecked) var sessionMask: SessionMask?
 
@@ -67,7 +72,7 @@ package final class Request: @unchecked Sendable {
         routing = forwards ? .localFirst : .direct
         switch operation {
         case .execute(let batch): (isRead, single) = (batch.isRead, batch.count == 1 ? batch.first : nil)
-        case .scan, .listSessions: (isRead, single) = (true, nil)
+        case .scan, .listSessions, .history: (isRead, single) = (true, nil)
         case .closeSession, .clear: (isRead, single) = (false, nil)
         }
         self.session?.origin = caller.origin.rawValue

@@ -23,6 +23,7 @@ extension KvError {
     package static let stopping: KvError = KvError(.unavailable, "the node is stopping; retry on another node")
     static let unconfirmedScript: KvError = KvError(
         .outcomeUnknown, "no quorum confirmed the script's result; see `flotilla group check`")
+    package static let unknownOperation: KvError = KvError(.invalidArgument, "the request names no operation")
     package static let unexpectedResult: KvError = KvError(.internal, "the request produced an unexpected result type")
 
     static func throttled(_ shard: ShardID) -> KvError {

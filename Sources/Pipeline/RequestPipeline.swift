@@ -1,5 +1,5 @@
 package import FlotillaDataModel
-internal import FlotillaSharding
+package import FlotillaSharding
 package import Keyspace
 internal import Synchronization
 
@@ -35,6 +35,9 @@ package final class RequestPipeline: Sendable {
     package let work: OpenWork
     package let requeuer: Requeuer = Requeuer()
     let clusterScans: AnswerGate = AnswerGate(ClusterScan.concurrentMax)
+    let watchLimits: WatchLimits
+    let historyPolls: HistoryPolls = HistoryPolls()
+    let expiryTimer: ExpiryTimer = ExpiryTimer()
     let logClock: LogClock = LogClock()
     let scripts: ScriptQueue = ScriptQueue(.writing)
     let readingScripts: ScriptQueue = ScriptQueue(.reading)
@@ -47,12 +50,14 @@ package final class RequestPipeline: Sendable {
     package init(
         _ host: any PipelineHost, group: (any GroupReplica)?, gateway: (any GatewayPeer)? = nil,
         routes: ShardRoutes = ShardRoutes(),
-        forwardsByDefault: Bool, work: OpenWork = OpenWork()
+        forwardsByDefault: Bool, work: OpenWork = OpenWork(), historySignal: HistorySignal? = nil,
+        watchLimits: WatchLimits = WatchLimits()
     ) {
-        (self.work, self.gateway) = (work, gateway)
+        (self.work, self.gateway, self.watchLimits) = (work, gateway, watchLimits)
         (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
         let peer: (any ClusterPeer)? = group ?? gateway
         waits = peer.map { WaitCoordinator(host, $0, group, routes) }
+        historySignal?.connect { [weak self] in if let self { historyPolls.noteChanges($0, self) } }
     }
 
     package func adopt(_ map: ShardMap) {
@@ -65,6 +70,8 @@ package final class RequestPipeline: Sendable {
     /// Call it every second. Returns the nodes whose clients wait here.
     package func tick() -> Set<String> {
         requeuer.retry(self)
+        discardHistoryOnFullDisk()
+        expiryTimer.tick(self)
         return waits?.tick() ?? []
     }
 
@@ -110,8 +117,15 @@ package final class RequestPipeline: Sendable {
     package func perform(_ operation: Request.Operation, for caller: Caller, forwards: Bool) async -> KvResponse.Result
     {
         await withCheckedContinuation { continuation in
-            start(operation, forwards, CallbackSink(caller, executed: nil) { continuation.resume(returning: $0) })
+            perform(operation, for: caller, forwards: forwards) { continuation.resume(returning: $0) }
         }
+    }
+
+    func perform(
+        _ operation: Request.Operation, for caller: Caller, forwards: Bool,
+        done: @escaping @Sendable (KvResponse.Result) -> Void
+    ) {
+        start(operation, forwards, CallbackSink(caller, executed: nil, done))
     }
 
     /// Returns the error reply if the source does not compile.

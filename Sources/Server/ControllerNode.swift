@@ -47,14 +47,15 @@ public final class ControllerNode: Sendable {
         let status = StatusService(node: node) { _, _, _ in }
         let controller: ControllerService = ControllerService(node: node, desk: desk, monitor: monitor)
         let placement = makePlacement(ControllerHandle(service: controller, activator: activator))
-        let pages = status.pages(memory: memory)
+        let watches = WatchHub(pipeline)
+        let pages = status.pages(memory: memory, watches: watches)
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             access: node.access,
             services: [
                 PeerService(node: node, moves: nil, verifier: monitor),
                 controller, AuthService(node: node, editor: controller.policyEditor(placement)),
-                status, KvService(handler: pipeline), ReplicaService(pages: pages),
+                status, KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 UpgradeService(node: node, controller: .init(activator: activator, monitor: monitor)),
             ] + (placement?.services ?? []), connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })

@@ -35,7 +35,8 @@ public final class GroupNode: Sendable {
             options.controllers, learned: ControllerContact.storedMembers(in: options.directory),
             security: options.outgoing)
         let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
-        let node = try Node(options, log: log) { GroupMachine() }
+        let historySignal = HistorySignal()
+        let node = try Node(options, log: log) { GroupMachine(historySignal: historySignal) }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
         let target = MoveTarget(node: node)
@@ -44,7 +45,9 @@ public final class GroupNode: Sendable {
         let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
         let host = NodeHost(options, access: node.access, log: node.log) { node.clusterID }
         let pipeline = RequestPipeline(
-            host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests, work: node.work)
+            host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests, work: node.work,
+            historySignal: historySignal)
+        let watches = WatchHub(pipeline)
         forwarder = host.forwarder
         let (broker, waits) = (PubSubBroker(group), pipeline.waits)
         @Sendable func adopt(_ map: ShardMap) {
@@ -58,13 +61,13 @@ public final class GroupNode: Sendable {
             arrivals.complete(&status)
             status.redis = meters?.report
         }
-        let pages = status.pages(memory: memory, requeuer: meters.map { _ in pipeline.requeuer })
+        let pages = status.pages(memory: memory, watches: watches, requeuer: meters.map { _ in pipeline.requeuer })
         listener = try await GRPCListener(
             endpoint, tls: options.tls,
             access: node.access,
             services: [
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
-                KvService(handler: pipeline), ReplicaService(pages: pages),
+                KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
                 AuthService(node: node, editor: nil), RelayService(backend: group, broker: broker, waits: waits),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,

@@ -23,6 +23,8 @@ public struct AccessedKey {
     public let storedExpiry: UInt64?
     /// The element prefix of the stored row, if it is a collection.
     var storedElements: [UInt8]?
+    /// The stored row had expired when the transaction began.
+    public fileprivate(set) var wasExpired: Bool = false
     public fileprivate(set) var isChanged: Bool = false
     /// The key had expired, and its row is to be removed.
     public fileprivate(set) var isPurged: Bool = false
@@ -222,6 +224,6 @@ public struct RowView {
         }
         return AccessedKey(
             key: key, record: isLive ? KeyRecord(row: row) : nil, isStored: true, storedExpiry: expiry,
-            storedElements: KeyRows.elementPrefix(ofRecord: row))
+            storedElements: KeyRows.elementPrefix(ofRecord: row), wasExpired: !isLive)
     }
 }

@@ -147,6 +147,8 @@ public struct EntryReport: Encodable, Sendable {
         case .passTime: action = "passTime"
         case .activateVersion(let activation): (action, detail) = ("activateVersion", "version \(activation.version)")
         case .storePolicy(let policy): (action, detail) = ("storePolicy", "revision \(policy.revision)")
+        case .watch(let registration): (action, detail) = ("watch", "in \(registration.shards.count) shards")
+        case .discardHistory: action = "discardHistory"
         case .checkpoint: action = "checkpoint"
         case .abandon(let shard): step("abandon", shard)
         case .reset(let shard): step("reset", shard)

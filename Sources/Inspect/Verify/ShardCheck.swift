@@ -63,6 +63,8 @@ final class ShardCheck {
         case KeyRows.uncounted where key.count > 1, KeyRows.rankSearch where key.count == 1: break
         case KeyRows.element where key.count > 9: elements.addElement(key)
         case KeyRows.garbage where key.count > 9: elements.addGarbage(key)
+        case ShardRows.historyState where key.count == 1, ShardRows.interest where key.count > 1: break
+        case ShardRows.history where key.count == 13: break
         case ShardRows.result where key.count == 25: break
         case ShardRows.session where key.count == 17:
             guard let row = try? SessionRow(encoded: Array(value)) else {

@@ -21,6 +21,8 @@ public final class MemoryBudget: Sendable {
     public let clients: MemoryLedger
     /// A fourth is kept for what nodes and operators say: clients can't silence Raft, nor hide how the node is.
     public let peers: MemoryLedger
+    /// Unsent watch responses. They get another quarter beyond `bytes`, so slow watchers take nothing from requests.
+    public let watchers: MemoryLedger
 
     /// - Parameter bytes: `nil`: a share of the machine's memory.
     public init(bytes: Int? = nil) {
@@ -29,6 +31,7 @@ public final class MemoryBudget: Sendable {
         let ofPeers = bytes / 4
         clients = Self.ledger(bytes - ofPeers)
         peers = Self.ledger(ofPeers)
+        watchers = Self.ledger(bytes / 4)
     }
 
     public var held: Int { clients.held + peers.held }

@@ -60,11 +60,7 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
         _ body: (RPCStream<Inbound, Outbound>, ClientContext) async throws -> Result
     ) async throws -> Result {
         try Task.checkCancellation()
-        let call = OutgoingCall { [self] call, metadata in
-            let head = HPACKHeaders.request("/" + descriptor.fullyQualifiedMethod, at: endpoint, security).adding(
-                metadata)
-            loop.execute { self.begin(call, head) }
-        }
+        let call = newCall("/" + descriptor.fullyQualifiedMethod)
         defer {
             call.cancel()
             if let denial: String = call.denial {
@@ -75,6 +71,14 @@ public final class EndpointTransport: ClientTransport, @unchecked Sendable {
             descriptor: descriptor, inbound: Inbound(wrapping: OutgoingCall.Answers(call: call)),
             outbound: Outbound(wrapping: call))
         return try await body(stream, ClientContext(descriptor: descriptor, remotePeer: "", localPeer: ""))
+    }
+
+    /// The call starts when its metadata is written.
+    func newCall(_ path: String) -> OutgoingCall {
+        OutgoingCall { [self] call, metadata in
+            let head = HPACKHeaders.request(path, at: endpoint, security).adding(metadata)
+            loop.execute { self.begin(call, head) }
+        }
     }
 
     // MARK: - On the event loop

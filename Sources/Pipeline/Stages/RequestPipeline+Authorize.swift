@@ -27,7 +27,7 @@ extension RequestPipeline {
             rights.canRead(from: scan.start, to: scan.end)
                 ? nil : rights.denial("may not read all keys in this range; restrict the scan to a readable prefix")
         case .closeSession: nil
-        case .listSessions, .clear: rights.denial("needs the admin permission")
+        case .listSessions, .clear, .history: rights.denial("needs the admin permission")
         }
     }
 
@@ -39,7 +39,7 @@ extension RequestPipeline {
         case .listSessions(var page):
             if let token = page.after?.token { page.after?.token = request.caller.masking(token, with: mask) }
             (request.operation, request.sessionMask) = (.listSessions(page), mask)
-        case .execute, .scan, .clear: break
+        case .execute, .scan, .clear, .history: break
         }
     }
 

@@ -1,5 +1,6 @@
 internal import Bytes
 internal import FlotillaDataModel
+internal import FlotillaSharding
 package import Keyspace
 
 /// Decode stage for gRPC: translates the released request types. `Conversation` decodes Redis commands.
@@ -47,6 +48,10 @@ extension RequestPipeline: KvHandler {
         case .operation(.scan(let scan)): operation = .scan(scan)
         case .operation(.listSessions(let page)): operation = .listSessions(page)
         case .operation(.closeSession(let shard, let token)): operation = .closeSession(shard, token: token)
+        case .history(let bytes):
+            do { operation = .history(try HistoryQuery(encoded: bytes)) } catch {
+                throw KvError(.invalidArgument, "\(error); clients must use the Watch service")
+            }
         case .batch(let bytes, let stamp): (operation, session) = (.execute(try batch(bytes, budget: &budget)), stamp)
         }
         // A client that names its shard map routes by itself and needs redirects. That includes a forwarding node.

@@ -2,6 +2,7 @@ internal import Bytes
 internal import FlotillaAuth
 internal import FlotillaClientCore
 internal import FlotillaDataModel
+internal import FlotillaSharding
 internal import Keyspace
 internal import Synchronization
 
@@ -71,6 +72,7 @@ extension RequestPipeline {
         case .scan(let scan): return .operation(.scan(scan))
         case .listSessions(let page): return .operation(.listSessions(page))
         case .closeSession(let shard, let token): return .operation(.closeSession(shard, token: token))
+        case .history(let query): return .history(query.encoded)
         case .clear: return nil
         }
     }

@@ -28,7 +28,7 @@ extension RequestPipeline {
             returnsValues = batch.traits.contains(.returnsValues)
         case .closeSession(let shard, let token): entry = GroupCommand.closeSession(shard, token: token).proposal
         case .clear(let shard, let key): entry = GroupCommand.clear(shard, after: key).proposal
-        case .scan, .listSessions: invariantFailure("a read reached the propose stage")
+        case .scan, .listSessions, .history: invariantFailure("a read reached the propose stage")
         }
         guard entry.count <= Limits.requestBytesMax else {
             let message: String =

@@ -25,6 +25,9 @@ extension RequestPipeline {
         _ request: Request, _ reader: GroupReader, deferring: ((@escaping @Sendable () -> Void) -> Void)? = nil
     ) throws(EngineError) {
         if let error = request.backpressure { return reply(to: request, .failed(error)) }
+        if request.single == nil, case .history(let query) = request.operation {
+            return try read(query, for: request, reader)
+        }
         switch try evaluate(request, reader, mayWait: request.mayWait) {
         case .success(.response(let result))?:
             guard let deferring, case .value(let value) = result, value?.count ?? 0 <= Self.deferredBytesMax else {
@@ -82,7 +85,7 @@ extension RequestPipeline {
             return try reader.sessions(page.shard, after: page.after, limit: Self.pageSize(page.limit)).map {
                 .response(.sessions($0.sessions, more: $0.more, logTime: time))
             }
-        case .closeSession, .clear: invariantFailure("a write reached the read stage")
+        case .closeSession, .clear, .history: invariantFailure("the operation is not a read of keys")
         }
     }
 

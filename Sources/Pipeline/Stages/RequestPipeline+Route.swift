@@ -16,6 +16,7 @@ extension RequestPipeline {
         switch request.operation {
         case .execute(let batch): request.shard = routes.shard(of: batch.first)
         case .scan(let scan): request.shard = scan.shard
+        case .history(let query): (request.shard, request.isFollowerRead) = (query.cursors[0].shard, false)
         case .listSessions(let page): request.shard = page.shard
         case .closeSession(let shard, _), .clear(let shard, _): request.shard = shard
         }
@@ -54,6 +55,8 @@ extension RequestPipeline {
             } else { group.fencing(of: request.shard) }
         if let refusal {
             reroute(request, after: refusal)
+        } else if request.single == nil, historyPolls.holds(request, for: self) {
+            return false
         } else if request.isFollowerRead {
             submission.followerReads.append(request)
         } else if request.isRead || request.isClientPop && routes.map != nil {

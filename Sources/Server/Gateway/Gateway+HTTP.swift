@@ -64,6 +64,6 @@ extension Gateway {
             .now, startedAt: state.startedAt, MemoryUsage(held: memory.held, budget: memory.bytes), &page)
         let certificates = state.options.tls.map { MetricsPage.text($0.certificates.status) } ?? ""
         return page.text + certificates + MetricsPage.text(LogQueue.standardError)
-            + MetricsPage.text(pipeline.requeuer.counts)
+            + MetricsPage.text(pipeline.requeuer.counts) + MetricsPage.text(watches)
     }
 }

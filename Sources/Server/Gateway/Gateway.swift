@@ -29,6 +29,7 @@ package final class Gateway: Sendable {
 
     let state: GatewayState
     let pipeline: RequestPipeline
+    let watches: WatchHub
     let memory: MemoryBudget
     let descriptors: DescriptorBudget
     let meters: RedisMeters = RedisMeters()
@@ -52,12 +53,14 @@ package final class Gateway: Sendable {
         let host = NodeHost(options, access: state.access, log: log) { state.clusterID }
         pipeline = RequestPipeline(
             host, group: nil, gateway: state, routes: state.routes, forwardsByDefault: true, work: state.work)
+        watches = WatchHub(pipeline)
         (locator, broker) = (ControllerLocator(state), PubSubBroker(state))
         maps = MapFollower(state: state, locator: locator, pipeline: pipeline, forwarder: host.forwarder)
         listener = try await GRPCListener(
             endpoint, tls: options.tls, access: state.access,
             services: [
-                KvService(handler: pipeline), GatewayService(state: state, locator: locator),
+                KvService(handler: pipeline), WatchService(hub: watches),
+                GatewayService(state: state, locator: locator),
                 RelayService(backend: state, broker: broker, waits: pipeline.waits),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
             isReady: { await state.readinessProblems(replicas).isEmpty })

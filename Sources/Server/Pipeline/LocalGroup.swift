@@ -162,7 +162,7 @@ final class LocalGroup: GroupReplica {
         case .scan(let scan):
             record(.scan, scan.shards == nil ? request.shard : nil)
             if error == nil, let shards = scan.shards { metrics.scanned(shards) }
-        case .listSessions, .closeSession, .clear: break
+        case .listSessions, .closeSession, .clear, .history: break
         }
     }
 }

@@ -124,6 +124,10 @@ public enum GroupCommand: Sendable, Equatable {
     case activateVersion(VersionActivation)
     /// Replaces the group's copy of the users and roles. Since cluster version 3.
     case storePolicy(AuthPolicy)
+    /// Since cluster version 4.
+    case watch(WatchRegistration)
+    /// Ends all interests, to free disk space. Since cluster version 4.
+    case discardHistory
 
     public static func write(key: [UInt8], _ operation: KeyOperation, _ session: SessionStamp?) -> GroupCommand {
         .execute(CommandBatch(Transaction(key: key, operation)), session)
@@ -194,6 +198,10 @@ public enum GroupCommand: Sendable, Equatable {
             writer.varint(shard.index)
             writer.blob(key)
         case .passTime: writer.byte(9)
+        case .watch(let registration):
+            writer.byte(41)
+            registration.encode(to: &writer)
+        case .discardHistory: writer.byte(42)
         case .storePolicy(let policy):
             writer.byte(40)
             writer.blob(policy.encoded)
@@ -268,6 +276,8 @@ public enum GroupCommand: Sendable, Equatable {
             self = .activate(shard, activation)
         case 8: self = .reject(try epoch(&reader))
         case 9: self = .passTime
+        case 41: self = .watch(try WatchRegistration(from: &reader))
+        case 42: self = .discardHistory
         case 40: self = .storePolicy(try AuthPolicy(encoded: try reader.blob()))
         case 21: self = .activateVersion(try VersionActivation(from: &reader))
         case 12: self = .prepare(try epoch(&reader), to: GroupID(try reader.varint()))

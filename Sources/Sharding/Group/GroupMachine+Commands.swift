@@ -87,6 +87,12 @@ extension GroupMachine {
             of: key, accessed.record?.end, after: accessed.storedExpiry, of: shard, in: family, at: place.index,
             &context)
         try setKey(key, accessed.record, of: shard, in: family, at: place.index, &context)
+        if accessed.wasExpired { try recordChange(.expire, of: key, in: shard, at: place.index, &context) }
+        if accessed.record != nil || !accessed.wasExpired {
+            try recordChange(
+                accessed.record == nil ? .delete : .put, of: key, to: accessed.record, in: shard, at: place.index,
+                &context)
+        }
         if accessed.record?.needsRankCounts == true, version.supports(.collectionMaintenance) {
             try scheduleCounting(of: key, shard, family, at: place.index, &context)
         }

@@ -60,6 +60,9 @@ extension GroupMachine {
             let key = Array(key)
             let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
             let before = stored.flatMap(KeyRows.end(ofRecord:))
+            if let before, before <= place.now {
+                try recordChange(.expire, of: key, in: shard, at: place.index, &context)
+            }
             try discardElements(of: stored, shard, family, at: place.index, &context)
             try setEnd(of: key, nil, after: before, of: shard, in: family, at: place.index, &context)
         }
@@ -70,6 +73,7 @@ extension GroupMachine {
                 KeyRows.appendHead(end: nil, version: place.version, to: &$0.bytes)
                 $0.bytes.append(contentsOf: value)
             }, at: place.index, in: &context)
+        try recordChange(.put, of: key, value: value, in: shard, at: place.index, &context)
         return .success(.put)
     }
 
@@ -98,6 +102,8 @@ extension GroupMachine {
             of: key, record?.end, after: stored.flatMap(KeyRows.end(ofRecord:)),
             of: shard, in: family, at: index, &context)
         if record == nil {
+            let hasExpired = stored.flatMap(KeyRows.end(ofRecord:)).map { $0 <= time(of: shard, in: context) } ?? false
+            try recordChange(hasExpired ? .expire : .delete, of: key, in: shard, at: index, &context)
             recordDeletion(of: key, row: stored, in: shard, at: index)
             try discardElements(of: stored, shard, family, at: index, &context)
         }
@@ -203,7 +209,9 @@ extension GroupMachine {
             budget.bytes -= record.count
             recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
             try discardElements(of: record, shard, family, at: index, &context)
-            try setKey(Array(key.dropFirst()), nil, of: shard, in: family, at: index, &context)
+            let userKey = Array(key.dropFirst())
+            try setKey(userKey, nil, of: shard, in: family, at: index, &context)
+            try recordChange(.expire, of: userKey, in: shard, at: index, &context)
         }
     }
 }

@@ -81,7 +81,7 @@ extension GroupMachine {
         before?.withUnsafeBytes { tracking.hashes.count(key, $0, isThere: false) }
         if let value { tracking.hashes.count(key, value, isThere: true) }
         // What batches make of the rows of sessions is not the same on all replicas.
-        if key.first == KeyRows.user || key.first == KeyRows.element {
+        if key.first == KeyRows.user || key.first == KeyRows.element || key.first == ShardRows.history {
             tracking.bytes += UInt64(key.count + (value?.count ?? 0))
         }
         setTracking(shard, tracking)
@@ -288,6 +288,7 @@ extension GroupMachine {
         }
         if version.supports(.absenceGuards) { deletions.recordArrival(of: shard.shard, at: index) }
         setRecord(shard.shard, record)
+        try adoptHistory(of: shard.shard, frozenAt: activation.version, at: index, &context)
         return .stepped
     }
 

@@ -58,6 +58,11 @@ public struct GroupMachine: StateMachine {
     package internal(set) var version: ClusterVersion = .v2
     var deletions: DeletionHistory = DeletionHistory()
     var expansion: ExpansionMeter = ExpansionMeter()
+    /// By shard index.
+    var histories: [ShardHistory] = []
+    /// The latest version of each history that this write batch has changed.
+    var changedHistories: [ShardID: UInt64] = [:]
+    package private(set) var historySignal: HistorySignal?
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
     /// If not `nil`, collects the expiries that each entry shortened. The simulator needs them, and no reply has them.
@@ -66,53 +71,13 @@ public struct GroupMachine: StateMachine {
     /// A known defect that is put back, for the simulator to find.
     package var plant: Plant?
 
-    /// Defects that the rows of sessions are there to prevent.
-    package enum Plant: Sendable {
-        /// Answers that the client has not acknowledged are forgotten, and the lowest number that counts isn't raised.
-        case forgetsAnswersEarly
-        /// The rows of sessions go a while before they end.
-        case evictsLiveSessions
-        /// The row of a session that had one already is not written.
-        case keepsAnswersInMemoryOnly
-        /// A delete's answer is not recorded.
-        case forgetsDeletes
-        /// A session that its client has closed leaves nothing behind.
-        case forgetsClosedSessions
-        /// A shard is activated however few members have staged it.
-        case activatesUnstaged
-        /// The rows of sessions don't come with an activated shard.
-        case leavesSessionsBehind
-        /// A shard is adopted whether it was here already or not.
-        case adoptsTwice
-        /// Writes of a frozen shard are taken.
-        case writesWhileFrozen
-        /// A source ends a move for which it has frozen the shard, without a word of its target.
-        case abandonsFrozen
-        /// A shard that was collected is served further.
-        case servesAfterCollect
-        /// A row that goes while its shard is being copied is not noted.
-        case notesNoDeletes
-        /// The rows of sessions that change while their shard is being copied are not noted.
-        case notesNoSessions
-        /// The versions of a shard's keys go on as its new group's log does.
-        case versionsStartAnew
-        /// What an administrator deletes while its shard is being copied is not noted.
-        case notesNoClears
-        /// A transaction is carried out whatever its guards say.
-        case ignoresGuards
-        /// Of a transaction that is all or nothing the steps that came about stay.
-        case keepsHalf
-        /// The rows of keys go a while before the keys end.
-        case endsKeysEarly
-        /// A shard that was activated goes by its new group's time.
-        case forgetsTimeShift
-    }
-
     public init() {}
+
+    package init(historySignal: HistorySignal?) { self.historySignal = historySignal }
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
         let (plant, trims) = (plant, trims)
-        self = GroupMachine()
+        self = GroupMachine(historySignal: historySignal)
         self.plant = plant
         self.trims = trims
         version = try ClusterVersion(in: context)
@@ -170,21 +135,7 @@ public struct GroupMachine: StateMachine {
             if batch.first.traits.contains(.scriptEffects) { context.recordResult(reply.digest(at: entry.index)) }
             return reply
         case .passTime:
-            var expiry = RowBudget(
-                rows: Self.keysEndedAtOnce, bytes: version.supports(.requestBudgets) ? RowBudget.garbage.bytes : .max)
-            var garbage: RowBudget = .garbage
-            let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
-            try trimPadding(in: served, at: entry.index, &context)
-            try backfillSample(in: served, at: entry.index, &context)
-            // Another one comes first each time, so that none takes all there is.
-            let first = served.isEmpty ? 0 : Int(entry.index % UInt64(served.count))
-            for shard in served[first...] + served[..<first] {
-                let now = time(of: shard, in: context)
-                try evictExpired(shard, now: now, at: entry.index, in: &context)
-                try removeEnded(shard, now: now, within: &expiry, at: entry.index, in: &context)
-                try removeGarbage(shard, within: &garbage, at: entry.index, &context)
-                try countRanks(shard, within: &garbage, at: entry.index, &context)
-            }
+            try maintain(at: entry.index, &context)
             return .stepped
         case .closeSession(let shard, let token): return try closeSession(shard, token, at: entry.index, in: &context)
         case .clear(let shard, let key): return try clear(shard, after: key, at: entry.index, in: &context)
@@ -195,7 +146,13 @@ public struct GroupMachine: StateMachine {
         case .reset(let shard):
             return try takeOver(shard.shard, at: entry.index, in: &context) { $0.reset(shard, in: &$1) }
         case .prepare(let shard, let target): return try prepare(shard, to: target, in: &context)
-        case .freeze(let shard, let target): return freeze(shard, to: target, in: &context)
+        case .watch(let registration): return try register(registration, at: entry.index, &context)
+        case .discardHistory:
+            for shard in shards.keys.sorted() { try discardHistory(of: shard, at: entry.index, &context) }
+            return .stepped
+        case .freeze(let shard, let target):
+            try releaseHistory(of: shard.shard, at: entry.index, &context)
+            return freeze(shard, to: target, in: &context)
         case .unfreeze(let shard):
             try findPadding(in: shard.shard, &context)
             return unfreeze(shard, in: &context)
@@ -224,6 +181,10 @@ public struct GroupMachine: StateMachine {
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {
         deletions.flush(in: &context)
         expansion.flush(in: &context)
+        if !changedHistories.isEmpty {
+            historySignal?.send(changedHistories)
+            changedHistories.removeAll(keepingCapacity: true)
+        }
         for key in dirtySessions.keys { try flush(key, in: &context) }
         dirtySessions.removeAll(keepingCapacity: true)
         if sessions.count > SessionLimits.cacheMax { sessions.removeAll(keepingCapacity: true) }
@@ -513,7 +474,7 @@ public struct GroupMachine: StateMachine {
         return index
     }
 
-    private mutating func evictExpired(
+    mutating func evictExpired(
         _ shard: ShardID, now: Milliseconds, at index: LogIndex, in context: inout ApplyContext
     ) throws(EngineError) {
         guard shards[shard] != nil, let family = context.families[ShardRecord.family(shard)] else { return }
@@ -590,6 +551,7 @@ public struct GroupMachine: StateMachine {
         indexes[shard] = nil
         hasEnds[shard] = nil
         hasCollections[shard] = nil
+        if shard.index < histories.count { histories[shard.index] = ShardHistory() }
         sessions = sessions.filter { $0.key.shard != shard }
         dirtySessions = dirtySessions.filter { $0.key.shard != shard }
     }

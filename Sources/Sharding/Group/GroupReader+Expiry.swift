@@ -4,9 +4,21 @@ package import RaftLog
 
 /// Expiry between log entries. Log time stands still in an idle group, so readers extrapolate it from `GroupTime`.
 extension GroupReader {
+    private static let recentExpiryAge: Milliseconds = 15_000
+
     /// The shard's time if the leader appended an entry now. A key that is due by it needs that entry before it is read.
     package func time(of shard: ShardID, at time: GroupTime?) throws(EngineError) -> Milliseconds {
         try record(shard)?.time(atLogTime: time?.stamp ?? 0) ?? 0
+    }
+
+    /// When a `passTime` entry would next remove a key of a served shard.
+    ///
+    /// Keys that expired long before the last entry are left to the sweep, which saves skipping their tombstones.
+    package func timeUntilExpiry(in shard: ShardID, at time: GroupTime?) throws(EngineError) -> Milliseconds? {
+        guard case .success(let family?) = try serving(shard), case let logged = try self.time(of: shard),
+            let expiry = try firstKeyEnd(in: family, after: logged - min(logged, Self.recentExpiryAge))
+        else { return nil }
+        return expiry - min(expiry, max(logged, try self.time(of: shard, at: time)))
     }
 
     /// Whether a `passTime` entry would shorten padded expiries.

@@ -380,7 +380,7 @@ public struct GroupReader {
         return try firstKeyEnd(in: family, after: time(of: shard))
     }
 
-    private func firstKeyEnd(in family: FamilyID, after time: Milliseconds) throws(EngineError) -> Milliseconds? {
+    func firstKeyEnd(in family: FamilyID, after time: Milliseconds) throws(EngineError) -> Milliseconds? {
         try firstEnd(in: family, from: KeyRows.keyEndRow(time.addingClamped(1), []), to: [KeyRows.keyEnd + 1])
     }
 
@@ -408,6 +408,7 @@ public struct GroupReader {
         if let end = try firstSessionEnd(shard), end <= now { return true }
         guard let family = try family(shard) else { return false }
         if let end = try firstKeyEnd(in: family, after: 0), end <= now { return true }
+        if let history = try historyState(in: family), history.dueAt <= now { return true }
         return try hasGarbage(in: family) ? true : hasUncountedSets(in: family)
     }
 }

@@ -8,4 +8,10 @@ public enum ShardRows {
     public static let sessionEnd: UInt8 = 0x02
     /// Token, sequence number (8 bytes, big-endian) -> a result that is too large for the `SessionRow`.
     public static let result: UInt8 = 0x09
+    /// The only row of its kind: `HistoryState`.
+    public static let historyState: UInt8 = 0x0c
+    /// 0 and a watched key, or 1 and a watched prefix -> `Interest`.
+    public static let interest: UInt8 = 0x0d
+    /// Version (8 bytes, big-endian), sequence (4 bytes, big-endian) -> `HistoryRow`.
+    public static let history: UInt8 = 0x0e
 }

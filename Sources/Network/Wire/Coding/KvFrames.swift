@@ -207,6 +207,7 @@ extension KvRequest {
                 $0.field(6, scan.withExpiry)
             }
         case .transact(let transaction, _):
+            if case .history(let query) = body { return message.optionalField(20, query) }
             guard case .batch(let bytes, _) = body else { return message.optionalField(18, transaction.wire.encoded) }
             message.field(18, expecting: bytes.count + 5) { $0.field(4, bytes) }
         case .closeSession(let shard, _): message.field(16) { $0.field(1, UInt64(shard.rawValue)) }
@@ -223,7 +224,7 @@ extension KvRequest {
 
 extension SwiftProtobuf.Message {
     /// There is nothing in our messages that the generated code could refuse to write: no required field, and no `Any`.
-    fileprivate var encoded: [UInt8] { (try? serializedBytes()) ?? [] }
+    var encoded: [UInt8] { (try? serializedBytes()) ?? [] }
 }
 
 extension KeyOperation {

@@ -372,6 +372,15 @@ public nonisolated struct Flotilla_V1_Request: @unchecked Sendable {
     set {_uniqueStorage()._op = .scanRange(newValue)}
   }
 
+  /// Between nodes: an encoded query of the watch history. The pages are returned as the value of a get.
+  public var historyQuery: Data {
+    get {
+      if case .historyQuery(let v)? = _storage._op {return v}
+      return Data()
+    }
+    set {_uniqueStorage()._op = .historyQuery(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Op: Equatable, Sendable {
@@ -385,6 +394,8 @@ public nonisolated struct Flotilla_V1_Request: @unchecked Sendable {
     case listSessions(Flotilla_V1_ListSessions)
     case transaction(Flotilla_V1_Transaction)
     case scanRange(Flotilla_V1_ScanRange)
+    /// Between nodes: an encoded query of the watch history. The pages are returned as the value of a get.
+    case historyQuery(Data)
 
   }
 
@@ -1564,7 +1575,7 @@ nonisolated extension Flotilla_V1_SessionResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{3}scan_range\0\u{4}\u{b}on_behalf_of\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}session\0\u{3}session_end_ms\0\u{1}sequence\0\u{3}lowest_unanswered\0\u{1}config\0\u{1}cluster\0\u{1}forward\0\u{3}follower_read\0\u{1}get\0\u{1}put\0\u{1}append\0\u{1}delete\0\u{3}compare_and_set\0\u{1}scan\0\u{3}close_session\0\u{3}list_sessions\0\u{1}transaction\0\u{3}scan_range\0\u{3}history_query\0\u{4}\u{a}on_behalf_of\0")
 
   fileprivate class _StorageClass {
     var _id: UInt64 = 0
@@ -1756,6 +1767,14 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
             _storage._op = .scanRange(v)
           }
         }()
+        case 20: try {
+          var v: Data?
+          try decoder.decodeSingularBytesField(value: &v)
+          if let v = v {
+            if _storage._op != nil {try decoder.handleConflictingOneOf()}
+            _storage._op = .historyQuery(v)
+          }
+        }()
         case 30: try { try decoder.decodeSingularStringField(value: &_storage._onBehalfOf) }()
         default: break
         }
@@ -1836,6 +1855,10 @@ nonisolated extension Flotilla_V1_Request: SwiftProtobuf.Message, SwiftProtobuf.
       case .scanRange?: try {
         guard case .scanRange(let v)? = _storage._op else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 19)
+      }()
+      case .historyQuery?: try {
+        guard case .historyQuery(let v)? = _storage._op else { preconditionFailure() }
+        try visitor.visitSingularBytesField(value: v, fieldNumber: 20)
       }()
       case nil: break
       }

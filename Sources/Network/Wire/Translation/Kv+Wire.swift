@@ -47,12 +47,14 @@ extension KvRequest {
         case .transaction(let transaction):
             guard let transaction = KvTransaction(transaction) else { return nil }
             operation = .transact(transaction, stamp)
+        case .historyQuery: operation = .transact(KvTransaction([]), nil)
         case nil: return nil
         }
         self.init(id: wire.id, config: wire.config, cluster: wire.cluster, operation)
         if case .transaction(let transaction)? = wire.op, !transaction.encodedBatch.isEmpty {
             body = .batch(transaction.encodedBatch.array, stamp)
         }
+        if case .historyQuery(let query)? = wire.op { body = .history(query.array) }
         forward = wire.forward
         followerRead = wire.followerRead
         onBehalfOf = wire.onBehalfOf.isEmpty ? nil : wire.onBehalfOf
@@ -104,6 +106,7 @@ extension KvRequest {
         case .transact(let transaction, let stamp):
             wire.transaction = transaction.wire
             if case .batch(let bytes, _) = body { wire.transaction.encodedBatch = Data(bytes) }
+            if case .history(let query) = body { wire.historyQuery = Data(query) }
             wire.set(stamp)
         }
         return wire

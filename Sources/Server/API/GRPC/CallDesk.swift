@@ -15,6 +15,8 @@ final class CallDesk: Sendable {
         let rule: CallRule
         let ledger: MemoryLedger
         let make: MakeCall
+
+        var isWatch: Bool { name == "Watch/Watch" }
     }
 
     private static let pathPrefix: String = "/flotilla.v1."
@@ -57,7 +59,10 @@ final class CallDesk: Sendable {
         }
         for service in services {
             for (path, make) in (service as? any SpeakingService)?.calls ?? [:] {
-                add(path, service is KvService ? memory.clients : memory.peers) { _, _ in
+                add(
+                    path,
+                    service is KvService ? memory.clients : service is WatchService ? memory.watchers : memory.peers
+                ) { _, _ in
                     { account, principal, login, timeout in
                         make(
                             account,
@@ -141,7 +146,8 @@ final class CallDesk: Sendable {
         do { try authorize(route, principal, login) } catch {
             return refused(RPCError(error))
         }
-        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate) else {
+        guard let account = StreamAccount(ledger: route.ledger, holder: connection, gate: gate, isWatch: route.isWatch)
+        else {
             return refused(.noMemory)
         }
         return served(route.make(account, principal, login, timeout), timeout: timeout)
@@ -152,7 +158,8 @@ final class CallDesk: Sendable {
         timeout: String?
     ) -> StreamConnection.Reception {
         // An unauthenticated caller must not use the memory that is reserved for peers.
-        guard let account = StreamAccount(ledger: clientMemory, holder: connection, gate: gate) else {
+        let ledger = route.isWatch ? route.ledger : clientMemory
+        guard let account = StreamAccount(ledger: ledger, holder: connection, gate: gate, isWatch: route.isWatch) else {
             return refused(.noMemory)
         }
         let call: PendingCall = PendingCall()

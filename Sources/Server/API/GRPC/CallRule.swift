@@ -30,6 +30,7 @@ package struct CallRule: Sendable {
         // The request pipeline checks each key.
         "Kv/Session": user,
         "Kv/Call": user,
+        "Watch/Watch": user,
 
         "Auth/WhoAmI": user,
         "Auth/List": admin,

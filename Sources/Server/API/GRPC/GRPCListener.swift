@@ -44,7 +44,7 @@ public final class GRPCListener: Sendable {
         try endpoint.checkIsFree()
         let gate = ConnectionGate(countMax: connectionsMax)
         self.gate = gate
-        for ledger in [memory.clients, memory.peers] { ledger.showsOut { gate.showOut($0) } }
+        for ledger in [memory.clients, memory.peers, memory.watchers] { ledger.showsOut { gate.showOut($0) } }
         let desk = CallDesk(
             services, access: access, gate: gate, memory: memory, work: work, readiness: SharedReadiness(isReady))
         let listening: NIOAsyncChannel<Void, Never>

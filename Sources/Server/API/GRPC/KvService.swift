@@ -19,6 +19,6 @@ package struct KvService: RegistrableRPCService {
     package func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {}
 
     static func unknownOperation(_ id: UInt64) -> KvResponse {
-        KvResponse(id: id, KvError(.invalidArgument, "the request names no operation"))
+        KvResponse(id: id, .unknownOperation)
     }
 }

@@ -6,7 +6,7 @@ internal import Wire
 /// What one gRPC stream holds of the budget: itself, and a message on its way in, from the moment its length is known.
 final class StreamAccount: StreamBudget, Sendable {
     /// Of a stream itself, with the short messages and answers that nobody counts.
-    private static let streamBytes = 16 << 10
+    private let streamBytes: Int
 
     let ledger: MemoryLedger
     /// The connection.
@@ -16,8 +16,10 @@ final class StreamAccount: StreamBudget, Sendable {
     private let admitted = Atomic<Int>(0)
 
     /// `nil`: there is no room for another stream.
-    init?(ledger: MemoryLedger, holder: MemoryAccount.Holder, gate: ConnectionGate) {
-        guard ledger.take(Self.streamBytes, for: holder) else { return nil }
+    init?(ledger: MemoryLedger, holder: MemoryAccount.Holder, gate: ConnectionGate, isWatch: Bool) {
+        // Watches are mostly idle, and their number has a limit of its own.
+        streamBytes = isWatch ? 2 << 10 : 16 << 10
+        guard ledger.take(streamBytes, for: holder) else { return nil }
         self.ledger = ledger
         self.holder = holder
         self.gate = gate
@@ -46,7 +48,7 @@ final class StreamAccount: StreamBudget, Sendable {
     func hold(_ bytes: Int) -> any Sendable { charge(bytes) }
 
     func close() {
-        ledger.give(Self.streamBytes + admitted.exchange(0, ordering: .relaxed), from: holder)
+        ledger.give(streamBytes + admitted.exchange(0, ordering: .relaxed), from: holder)
         gate.end(holder)
     }
 }

@@ -7,12 +7,12 @@ internal import Logging
 internal import RaftLog
 
 extension StatusService {
-    func pages(memory: MemoryBudget, requeuer: Requeuer? = nil) -> NodeHTTP {
+    func pages(memory: MemoryBudget, watches: WatchHub, requeuer: Requeuer? = nil) -> NodeHTTP {
         NodeHTTP(
             failure: { node.failure?.description }, readiness: { await node.readinessProblems() },
             status: { try await status() },
             memory: { MemoryUsage(held: memory.held, budget: memory.bytes) },
-            certificates: node.options.tls?.certificates, requeuer: requeuer)
+            certificates: node.options.tls?.certificates, requeuer: requeuer, watches: watches)
     }
 
     /// Serves metrics and health on the node's own address, if it was told a port.

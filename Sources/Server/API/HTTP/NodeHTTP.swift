@@ -18,7 +18,7 @@ package struct NodeHTTP: Sendable {
         failure: @escaping @Sendable () -> String?, readiness: @escaping @Sendable () async -> [String],
         status: @escaping @Sendable () async throws -> NodeStatus,
         memory: @escaping @Sendable () -> MemoryUsage = { MemoryUsage(held: 0, budget: 0) },
-        certificates: CertificateStore? = nil, requeuer: Requeuer? = nil
+        certificates: CertificateStore? = nil, requeuer: Requeuer? = nil, watches: WatchHub? = nil
     ) {
         self.init(
             failure: failure, readiness: readiness,
@@ -27,6 +27,7 @@ package struct NodeHTTP: Sendable {
                 page += MetricsPage.text(LogQueue.standardError)
                 if let certificates { page += MetricsPage.text(certificates.status) }
                 if let requeuer { page += MetricsPage.text(requeuer.counts) }
+                if let watches { page += MetricsPage.text(watches) }
                 return page
             })
     }
