@@ -17,9 +17,12 @@ extension FlotillaClient {
     ///
     /// - Returns: whether it was carried out, and an answer for each step that was tried.
     public func transact(_ transaction: KvTransaction) async throws(ClientError) -> KvOutcome {
+        try await transact(transaction, until: ClientClock.now + options.deadline)
+    }
+
+    func transact(_ transaction: KvTransaction, until end: Duration) async throws(ClientError) -> KvOutcome {
         if let flaw = transaction.flaw { throw ClientError(.invalidArgument, flaw) }
-        let call = KvCall(
-            .key(transaction.steps[0].key), isWrite: !transaction.isRead, end: ClientClock.now + options.deadline)
+        let call = KvCall(.key(transaction.steps[0].key), isWrite: !transaction.isRead, end: end)
         guard case .transacted(let outcome) = try await carryOut(call, { .operation(.transact(transaction, $0)) })
         else {
             throw Self.confused

@@ -134,6 +134,6 @@ package struct Flotilla: AsyncParsableCommand {
             KvVerb.self, ControllerVerb.self, GroupVerb.self, HealthCommand.self, LocalVerb.self, BenchVerb.self,
             SnapshotVerb.self,
             BackupVerb.self, DashboardVerb.self, UpgradeCommand.self, UserCommand.self, RoleCommand.self,
-            AuthCommand.self, CertCommand.self,
+            AuthCommand.self, CertCommand.self, LockCommand.self, LockGuardCommand.self,
         ])
 }

@@ -12,7 +12,7 @@ package struct KvVerb: AsyncParsableCommand {
             """,
         subcommands: [
             Get.self, Put.self, Append.self, Delete.self, CompareAndSet.self, Scan.self, Batch.self, Txn.self,
-            TTL.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
+            TTL.self, WatchCommand.self, ExportCommand.self, ImportCommand.self, HotKeys.self, Sessions.self,
         ])
 
     package init() {}

@@ -1,0 +1,98 @@
+import ArgumentParser
+import Client
+import FlotillaCommandSupport
+internal import Keyspace
+
+struct WatchCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "watch", abstract: "Print the changes of a key or a prefix.",
+        discussion: """
+            Each line has the type (put, delete or expire), the key and the value, separated by tabs. -w json adds the \
+            version, and a token for --from. The exit code is 2 if the changes after a token are no longer available, \
+            and 69 if no node has served the watch for --timeout.
+
+            Example:
+              flotilla kv watch --prefix services/ --initial -w json
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @Option(help: "Watch all keys with this prefix, which may be empty.") var prefix: ByteArgument?
+    @Option(help: ArgumentHelp("Resume after the line that had this token.", valueName: "token")) var from: String?
+    @Flag(help: "Print the current keys first. With --from, the token decides.") var initial: Bool = false
+    @Flag(help: "Also print lines of the type progress, which keep an idle watch's token fresh.") var progress: Bool =
+        false
+    @Argument var key: ByteArgument?
+
+    func validate() throws {
+        if (key == nil) == (prefix == nil) { throw ValidationError("Give either a key or --prefix.") }
+        if let from, WatchToken(from) == nil { throw ValidationError("--from: \(WatchToken.syntaxError).") }
+    }
+
+    func run() async throws {
+        let (client, target) = (cluster.makeClient(), WatchTarget((key ?? prefix)?.bytes ?? [], isPrefix: key == nil))
+        var (token, isCaughtUp) = (from.flatMap(WatchToken.init), false)
+        do {
+            for try await update in token.map({ client.watch(target, from: $0) })
+                ?? client.watch(target, initial: initial)
+            {
+                try print(update, after: token ?? update.token)
+                let catchesUp = update.isCaughtUp && !exchange(&isCaughtUp, with: true)
+                if progress, update.events.isEmpty || catchesUp { try printProgress(update) }
+                if catchesUp { note("flotilla: watching") }
+                guard !StandardOutput.isReaderGone else { return }
+                token = update.token
+            }
+        } catch let error as WatchExpiredError {
+            note("flotilla: \(error)")
+            throw Exit.notFound
+        } catch var error as ClientError where error.code == .unavailable {
+            if let token { error.message += "; to continue after the last line, add --from \(token)" }
+            throw error
+        }
+    }
+
+    private func print(_ update: WatchUpdate, after previous: WatchToken) throws {
+        var (text, token) = ([UInt8](), previous)
+        let isTerminal = StandardOutput.isTerminal
+        for (index, event) in update.events.enumerated() {
+            if cluster.format == .json {
+                if index == update.events.count - 1 { token = update.token } else { token.advance(past: event) }
+                text += try jsonText(Self.object(event, token), isPretty: false).utf8
+            } else {
+                let fields = [
+                    Array(event.kind.rawValue.utf8), event.key,
+                    event.collection.map { Array("(\($0))".utf8) } ?? event.value,
+                ]
+                text += fields.prefix(event.kind == .put ? 3 : 2).map { isTerminal ? TerminalText.escape($0) : $0 }
+                    .joined(separator: [9])
+                text.append(10)
+            }
+        }
+        try StandardOutput.write(text)
+    }
+
+    private func printProgress(_ update: WatchUpdate) throws {
+        guard cluster.format == .json else { return try StandardOutput.writeLine("progress\t\(update.token)") }
+        var object = JSONObject()
+        object.set("type", "progress")
+        object.set("token", update.token.description)
+        object.set("caughtUp", update.isCaughtUp)
+        try writeJSON(object, isPretty: false)
+    }
+
+    private static func object(_ event: WatchEvent, _ token: WatchToken) -> JSONObject {
+        var object = JSONObject()
+        object.set("type", event.kind.rawValue)
+        object.setBytes("key", event.key)
+        if event.kind == .put, event.collection == nil {
+            object.setBytes("value", event.value)
+        } else {
+            object.set("value", String?.none)
+        }
+        object.set("version", event.version)
+        object.set("token", token.description)
+        if let collection = event.collection { object.set("collection", collection) }
+        if event.isInitial { object.set("initial", true) }
+        return object
+    }
+}

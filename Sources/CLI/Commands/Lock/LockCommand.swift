@@ -1,0 +1,118 @@
+import ArgumentParser
+import Client
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FoundationEssentials
+import Glibc
+
+struct LockCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "lock", abstract: "Run a command while holding a lock.",
+        discussion: """
+            The command gets its fencing token in FLOTILLA_FENCING_TOKEN. If the lock cannot be renewed, the command \
+            and its descendants get SIGTERM after 75% of the TTL, and SIGKILL after 90%. Descendants that outlive \
+            the command are killed too.
+
+            The exit code is that of the command, 75 if the lock was lost, or 2 if --wait has passed.
+
+            Example:
+              flotilla lock nightly-report -- ./report.sh
+            """)
+
+    @OptionGroup var cluster: ClusterOptions
+    @Option(help: "How long the lock outlives a dead holder, from 1s to 24h (default: 15s).") var ttl: GoDuration?
+    @Option(help: "Wait at most this long for another holder, such as 0s or 5m (default: no limit).") var wait:
+        GoDuration?
+    @Argument(help: "The key that holds the lock.") var name: ByteArgument
+    @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
+
+    private var lifetime: Duration { ttl?.value ?? .seconds(15) }
+
+    func validate() throws {
+        if command.isEmpty { throw ValidationError("Give the command after --: flotilla lock NAME -- COMMAND.") }
+        if !FlotillaClient.lockTTLs.contains(lifetime) { throw ValidationError("--ttl takes 1s to 24h.") }
+    }
+
+    func run() async throws {
+        guard let lock = try await acquire(cluster.makeClient()) else {
+            note("flotilla: another client still holds the lock; raise --wait")
+            throw Exit.notFound
+        }
+        let result = await Task { try await supervise(under: lock) }.result
+        await lock.release()
+        throw try result.get()
+    }
+
+    private func acquire(_ client: FlotillaClient) async throws -> FlotillaLock? {
+        let (key, ttl, label) = (name.bytes, lifetime, "\(ProcessInfo.processInfo.hostName) pid \(getpid())")
+        if let lock = try await client.tryLock(key: key, ttl: ttl, label: label) { return lock }
+        if let wait, wait.value <= .zero { return nil }
+        note("flotilla: waiting for the lock")
+        let waiter = Task { try await client.lock(key: key, ttl: ttl, label: label) }
+        let timer = (wait?.value).map { limit in
+            Task {
+                try await Task.sleep(for: limit)
+                waiter.cancel()
+            }
+        }
+        defer { timer?.cancel() }
+        do { return try await waiter.value } catch  where waiter.isCancelled { return nil }
+    }
+
+    private func supervise(under lock: FlotillaLock) async throws -> ExitCode {
+        var environment = ProcessInfo.processInfo.environment
+        environment["FLOTILLA_FENCING_TOKEN"] = "\(lock.fencingToken)"
+        let tree = try ProcessTree(
+            ChildProcess.Tool(name: "flotilla", path: "/proc/self/exe", environment: environment),
+            [LockGuardCommand.name, "\(getpid())", "--"] + command)
+        let signals = SignalWatch { number in
+            // A terminal sends Ctrl-C to the whole foreground process group.
+            if number != SIGINT || tcgetpgrp(0) != getpgrp() { tree.send(number) }
+        }
+        defer { signals.end() }
+        await tree.waitForExit { await lock.waitUntilLost() }
+        let wasHeld = lock.isHeld
+        if !wasHeld {
+            tree.send(SIGTERM)
+            await tree.waitForExit { [lifetime] in try? await Task.sleep(for: lock.remaining - lifetime / 10) }
+        }
+        tree.kill()
+        if wasHeld, let code = tree.exitCode { return ExitCode(code) }
+        note("flotilla: \(LockLostError()); the command was stopped")
+        return Exit.outcomeUnknown
+    }
+}
+
+/// Runs between `flotilla lock` and its command, and kills the command if `flotilla lock` is killed.
+struct LockGuardCommand: AsyncParsableCommand {
+    static let name: String = "lock-guard"
+    static let configuration: CommandConfiguration = CommandConfiguration(commandName: name, shouldDisplay: false)
+    private static let checkInterval: Duration = .milliseconds(50)
+
+    @Argument var parent: Int32
+    @Argument(parsing: .postTerminator) var command: [String]
+
+    func run() async throws {
+        // Unlike an ignored signal, a handler is not inherited. A signal that nohup ignores stays ignored.
+        for number in [SIGINT, SIGTERM, SIGHUP, SIGQUIT] {
+            if let previous = signal(number, { _ in }), number == SIGHUP { signal(number, previous) }
+        }
+        let tree: ProcessTree
+        do {
+            let tool = ChildProcess.Tool(
+                name: command[0], path: command[0], environment: ProcessInfo.processInfo.environment)
+            tree = try ProcessTree(tool, Array(command.dropFirst()))
+        } catch {
+            note("flotilla: cannot run \(command[0].debugDescription): \(error.reason)")
+            throw ExitCode(error.isMissing ? 127 : 126)
+        }
+        await tree.waitForExit { [parent] in
+            for round in 1... {
+                guard getppid() == parent, (try? await Task.sleep(for: Self.checkInterval)) != nil else { return }
+                if round % 100 == 0 { tree.reapOrphans() }
+            }
+        }
+        tree.kill()
+        throw ExitCode(tree.exitCode ?? 128 + SIGKILL)
+    }
+}

@@ -1,0 +1,75 @@
+import FlotillaCommandSupport
+import FoundationEssentials
+import Glibc
+
+/// This process's only child and all its descendants.
+///
+/// A process group would miss descendants that start their own, as `timeout` does, and would take the terminal away.
+struct ProcessTree: Sendable {
+    private typealias Process = (id: Int32, parent: Int32, isZombie: Bool)
+
+    private static let setChildSubreaper: Int32 = 36
+    private static let killRoundsMax: Int = 200
+
+    private let child: ChildProcess
+    private let exit: Occurrence = Occurrence()
+
+    init(_ tool: ChildProcess.Tool, _ arguments: [String]) throws(ChildFailure) {
+        // Orphans then stay descendants of this process. Swift does not import the variadic prctl.
+        typealias Prctl = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
+        _ = dlsym(nil, "prctl").map { unsafeBitCast($0, to: Prctl.self)(Self.setChildSubreaper, 1, 0, 0, 0) }
+        child = try ChildProcess(arguments, of: tool, input: 0, output: 1, errors: 2) { [exit] in exit.happen() }
+    }
+
+    var exitCode: Int32? { child.exitCode }
+
+    /// Returns when the child has exited or `interruption` has returned.
+    func waitForExit(or interruption: @escaping @Sendable () async -> Void) async {
+        await withTaskGroup { tasks in
+            tasks.addTask { await exit.wait() }
+            tasks.addTask { await interruption() }
+            await tasks.next()
+            tasks.cancelAll()
+        }
+    }
+
+    /// Returns whether a process received the signal.
+    @discardableResult
+    func send(_ signal: Int32) -> Bool {
+        Self.descendants().count { Glibc.kill($0.id, signal) == 0 && !$0.isZombie } > 0
+    }
+
+    /// It repeats, because a process may fork meanwhile.
+    func kill() {
+        for _ in 0..<Self.killRoundsMax {
+            guard send(SIGKILL) else { return }
+            usleep(5_000)
+        }
+    }
+
+    func reapOrphans() {
+        for process in Self.descendants() where process.isZombie && process.id != child.id {
+            waitpid(process.id, nil, WNOHANG)
+        }
+    }
+
+    private static func descendants() -> [Process] {
+        let ids = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
+        var children = Dictionary(grouping: ids.compactMap(process)) { $0.parent }
+        var (found, index) = (children.removeValue(forKey: getpid()) ?? [], 0)
+        while index < found.count {
+            found += children.removeValue(forKey: found[index].id) ?? []
+            index += 1
+        }
+        return found
+    }
+
+    private static func process(_ id: Int32) -> Process? {
+        guard let stat = FileManager.default.contents(atPath: "/proc/\(id)/stat"),
+            let nameEnd = stat.lastIndex(of: UInt8(ascii: ")")),
+            case let fields = String(decoding: stat[nameEnd...], as: UTF8.self).split(separator: " ", maxSplits: 3),
+            fields.count > 2
+        else { return nil }
+        return Int32(fields[2]).map { (id, $0, fields[1] == "Z") }
+    }
+}
