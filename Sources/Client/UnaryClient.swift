@@ -15,4 +15,10 @@ package final class UnaryClient: Sendable {
     package func call(_ method: String, _ request: [UInt8]) async throws -> [UInt8] {
         try await connection.call(MethodDescriptor(service: service, method: method), request)
     }
+
+    /// Sends one request, and passes on each response of a streaming method.
+    package func stream(_ method: String, _ request: [UInt8], receive: ([UInt8]) throws -> Void) async throws {
+        let responses = await ResponseStream("/\(service.fullyQualifiedService)/\(method)", request, over: connection)
+        while let response = try await responses.next() { try receive(response) }
+    }
 }

@@ -1,5 +1,5 @@
 package import Client
-internal import Keyspace
+package import Keyspace
 
 /// A store that `ClusterBench` can drive.
 package protocol BenchTarget: Sendable {
@@ -10,6 +10,8 @@ package protocol BenchTarget: Sendable {
     func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool
     /// Writes the keys in one transaction if the store can.
     func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws
+    /// Passes on the values of each response. The first one confirms the start.
+    func watch(_ target: WatchTarget, receive: ([ArraySlice<UInt8>]) -> Void) async throws
 }
 
 /// The client picks a connection by `FlotillaClient.caller`.
@@ -24,6 +26,10 @@ package struct FlotillaTarget: BenchTarget {
 
     package func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool {
         try await !client.scan(start: start, end: end, limit: limit).isEmpty
+    }
+
+    package func watch(_ target: WatchTarget, receive: ([ArraySlice<UInt8>]) -> Void) async throws {
+        for try await update in client.watch(target) { receive(update.events.map { $0.value[...] }) }
     }
 
     package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {

@@ -74,6 +74,7 @@ public struct ClusterBench: Sendable {
         /// CPU milliseconds of the servers for 1,000 operations (so: microseconds for each); `nil`: none runs here, or one has ended.
         public var serverCPUPerThousand: Double?
         public var clientCPUPerThousand: Double
+        package var watch: WatchBench.Result?
     }
 
     private struct Caller: Sendable {
@@ -162,7 +163,7 @@ public struct ClusterBench: Sendable {
         }
     }
 
-    private func key(_ number: Int) -> [UInt8] {
+    func key(_ number: Int) -> [UInt8] {
         usesDataSet ? Workload.key(number, hasTag: usesHashTags) : Array("bench:\(number)".utf8)
     }
 
@@ -209,7 +210,7 @@ public struct ClusterBench: Sendable {
         var workload: Workload = Workload(
             work, keyCount: work == .put || usesDataSet ? keySpace : Swift.min(keySpace, 20_000), skew: skew,
             scatters: usesDataSet, seed: seed &* 1_024 &+ UInt64(number))
-        while let (turn, start) = schedule.next(), start < end {
+        while let (turn, start) = schedule.next(), start < end, !Task.isCancelled {
             if rate != nil {
                 if start > .now { try? await Task.sleep(until: start, clock: .continuous) }
                 // What is due by now and can't begin any more is `notBegun`.

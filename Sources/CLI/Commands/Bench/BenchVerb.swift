@@ -46,6 +46,10 @@ struct BenchVerb: AsyncParsableCommand {
             name: [.customLong("connections"), .long], help: "Connections to each node, with a stream each, at least 1."
         )
         var streams = 1
+        @Option(help: "Watch so many of the keys, up to 100000, and report the time from put to event.") var watchers:
+            Int = 0
+        @Option(help: "Let all --watchers watch this prefix instead. The keys start with bench:.") var watchPrefix:
+            String?
 
         func validate() throws {
             if ClusterBench.Work(rawValue: work) == nil {
@@ -65,6 +69,8 @@ struct BenchVerb: AsyncParsableCommand {
             if let zipf { try require("--zipf", zipf, in: 0...10) }
             if let rate { try require("--rate", rate, in: 0.1...10_000_000, "operations per second") }
             try require("--connections (--streams)", streams, atLeast: 1)
+            try require("--watchers", watchers, in: (watchPrefix == nil ? 0 : 1)...100_000)
+            if watchers > 0 { try require("--value-size", valueSize, atLeast: WatchBench.valueBytesMin) }
         }
 
         private static func show(_ done: Int) {
@@ -111,7 +117,11 @@ struct BenchVerb: AsyncParsableCommand {
                     note("loading \(keySpace) keys")
                     try Self.checkLoad(await load.run(on: target, progress: show))
                 }
-                let result = await bench.run(on: target, progress: show)
+                let result =
+                    watchers == 0
+                    ? await bench.run(on: target, progress: show)
+                    : try await WatchBench(target).run(
+                        bench, watchers: watchers, prefix: watchPrefix.map { Array($0.utf8) }, progress: show)
                 if isTerminal { note("\r") }
                 if bench.work == .load { try Self.checkLoad(result) }
                 results.append(result)
@@ -261,14 +271,15 @@ private func text(_ results: [ClusterBench.Result]) -> String {
         [
             "WORK", "CLIENTS", "OPS/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS", "SERVER CPU µS/OP",
             "CLIENT CPU µS/OP", "ERRORS",
-        ],
+        ] + (results.first?.watch == nil ? [] : ["EVENTS", "EVENT P50 MS", "EVENT P99 MS"]),
         results.map { result in
-            [
+            let events = result.watch.map { ["\($0.events)", number($0.p50), number($0.p99)] } ?? []
+            return [
                 result.work, "\(result.clients)", decimal(result.operationsPerSecond, 0),
                 number(result.p50),
                 number(result.p99), number(result.p999), number(result.max),
                 result.serverCPUPerThousand.map { decimal($0, 0) } ?? "-",
                 decimal(result.clientCPUPerThousand, 0), "\(result.errors)",
-            ]
+            ] + events
         })
 }
