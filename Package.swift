@@ -446,7 +446,7 @@ if !coreOnly {
             name: "ServerTests",
             dependencies: [
                 logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes",
-                "FlotillaPipeline", "FlotillaServer",
+                "Client", "FlotillaPipeline", "FlotillaServer",
                 "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
                 "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),

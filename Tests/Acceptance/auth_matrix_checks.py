@@ -30,7 +30,7 @@ HOST_RPCS = {"List": MONITOR, "Change": ADMIN, "Initialize": ADMIN}
 # Only a host serves these. gateway_checks.py calls them.
 HOST_ONLY = {"Initialize", "Identify", "Claim", "InspectBackup"}
 RPCS = [
-    (USER, "Session Call WhoAmI Query Cluster"),
+    (USER, "Session Call WhoAmI Query Cluster Watch"),
     (MONITOR, "Node Members GetCompaction"),
     (
         ADMIN,

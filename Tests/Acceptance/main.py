@@ -65,6 +65,7 @@ import runtime_counts  # noqa: F401
 import tls_checks  # noqa: F401
 import transfer_checks  # noqa: F401
 import upgrade_checks  # noqa: F401
+import watch_checks  # noqa: F401
 import runner
 import sample_checks  # noqa: F401
 import scan_checks  # noqa: F401

@@ -98,6 +98,7 @@ def rolling(old):
             print("roll forward")
             roll(nodes[:-1], PROGRAM)
             require_refusal(cluster, ["upgrade", "finalize"], last.address)
+            require_refusal(cluster, ["kv", "watch", "--prefix", "k"], "upgrade finalize")
             roll([last], PROGRAM)
             require(upgrade_state(cluster) == "ready", "finalization is not pending")
             require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")

@@ -54,6 +54,7 @@ FOUR_LOOPS = {
     "redis_pubsub_checks",
     "redis_script_checks",
     "scan_checks",
+    "watch_checks",
     "a_node_stops_cleanly_under_load",
     "nodes_with_several_event_loops_lose_nothing",
     "tls_rotation_migration_and_leader_kill_lose_nothing",

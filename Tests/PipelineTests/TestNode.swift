@@ -43,7 +43,12 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     /// The number of entries in each Raft round.
     private(set) var commits: [Int] = []
     var tasks: [() throws -> Void] = []
-    private(set) lazy var pipeline = RequestPipeline(self, group: self, forwardsByDefault: false)
+    private(set) lazy var pipeline = RequestPipeline(
+        self, group: self, forwardsByDefault: false, historySignal: storage.machine.historySignal,
+        watchLimits: watchLimits)
+    /// If set, timers wait for `runTimers` instead of advancing the clock.
+    var timers: [(due: UInt64, body: () -> Void)]?
+    private let watchLimits: WatchLimits
 
     private var routes = RoutingTable()
     private let engine = MemoryEngine()
@@ -51,7 +56,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     private var storage: GroupStorage<GroupMachine>
 
     /// It serves both shards. The keys `b` and `c` are in shard 0, and `a` and `d` in shard 1.
-    init(version: ClusterVersion = .newest) throws {
+    init(version: ClusterVersion = .newest, watchLimits: WatchLimits = WatchLimits()) throws {
+        self.watchLimits = watchLimits
         (knownVersion, activeVersion) = (version, version)
         families = try FamilyTable(engine: engine)
         layout = try families.layout(of: 7)
@@ -59,7 +65,9 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         let member = Member(id: ReplicaID(1), address: address, incarnation: .init(high: 1, low: 1), standing: .voter)
         BootstrapRecord(clusterID: [1], gid: 7, membership: Membership(members: [member])).write(to: layout, in: &batch)
         try engine.write(batch, durability: .synced)
-        storage = try GroupStorage.open(layout, machine: GroupMachine(), in: engine.snapshot()).storage
+        storage = try GroupStorage.open(
+            layout, machine: GroupMachine(historySignal: HistorySignal()), in: engine.snapshot()
+        ).storage
         try apply(GroupCommand.activateVersion(.init(version, prepared: [member.incarnation])).encoded)
         for shard: ShardID in [0, 1] {
             try apply(GroupCommand.adopt(.init(shard: shard, epoch: 1), shardCount: 2).encoded)
@@ -95,6 +103,16 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     func advance(milliseconds: UInt64) {
         wallTime += milliseconds
         nanoseconds += milliseconds * 1_000_000
+    }
+
+    func runTimers(milliseconds: UInt64) throws {
+        for _ in 0..<milliseconds / 100 {
+            advance(milliseconds: 100)
+            let now = wallTime
+            tasks += (timers ?? []).filter { $0.due <= now }.map { $0.body }
+            timers?.removeAll { $0.due <= now }
+            try settle()
+        }
     }
 
     func reportSpace(_ level: SpaceReport.Level = .normal, budget: Int = 1 << 20, rowBytesMax: Int? = nil) throws {
@@ -197,6 +215,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     }
 
     func after(milliseconds: UInt64, _ body: @escaping @Sendable () -> Void) {
+        if timers?.append((wallTime + milliseconds, body)) != nil { return }
         if milliseconds == WaitCoordinator.roundMillisecondsMax { return wakeTimeouts.append(body) }
         tasks += [{ self.advance(milliseconds: milliseconds) }, body]
     }

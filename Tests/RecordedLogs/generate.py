@@ -184,6 +184,13 @@ def group_log(version):
                      "zremrangebyrank ranked 1000 4000", f"sadd used kept {members}", f"srem used {members}",
                      "sadd used new"]:
             log.append((20, 17, 0, 0, 0, 1, typed(text)))
+        # Watch history: trimmed by size and by age, with a lapse, during a migration, after a forced command, discarded.
+        log += [(41, 0, "used", 400, 600, 1, 0), (41, 1, "{t}", 2_400, 600, 1, 0)]
+        log.append((20, 17, 0, 0, 0, 1, typed("sadd used watched")))
+        write()
+        log += [(12, 0, 30, 8), (41, 1, "{t}", 1_600, 1 << 20, 1, 0)]
+        write()
+        log += [(9,), (18, 0, "{t}"), (15, 0, 31), (41, 1, "", 9_000, 600, 1, 0), (20, 1, "k", 0, 1, "x"), (42,)]
     return log + [(9,)] * 20
 
 

@@ -14,7 +14,9 @@ import Testing
         var total = run(1)
         for seed in UInt64(2)...30 { total.add(run(seed)) }
         #expect(
-            RedisCounts.Event.allCases.filter { total.redis[$0] == 0 && $0 != .lost } == [])
+            RedisCounts.Event.allCases.filter {
+                total.redis[$0] == 0 && $0 != .lost && !WatchScenarioTests.events.contains($0)
+            } == [])
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
     }
 

@@ -148,7 +148,11 @@ public struct GroupMachine: StateMachine {
         case .prepare(let shard, let target): return try prepare(shard, to: target, in: &context)
         case .watch(let registration): return try register(registration, at: entry.index, &context)
         case .discardHistory:
-            for shard in shards.keys.sorted() { try discardHistory(of: shard, at: entry.index, &context) }
+            var budget = RowBudget.garbage
+            for shard in shards.keys.sorted() {
+                try discardHistory(of: shard, at: entry.index, &context)
+                try maintainHistory(of: shard, within: &budget, at: entry.index, &context)
+            }
             return .stepped
         case .freeze(let shard, let target):
             try releaseHistory(of: shard.shard, at: entry.index, &context)

@@ -22,6 +22,12 @@ package struct RedisCounts: Sendable, Codable {
         case closes = "closed connections"
         case stops = "graceful stops"
         case requeued = "requeued elements"
+        case watchEvents = "watch events"
+        case expireEvents = "expire events"
+        case listedKeys = "keys listed by watches"
+        case resumedWatches = "resumed watches"
+        case expiredWatches = "expired watches"
+        case locks = "acquired locks"
         case outvoted = "outvoted script rounds"
         /// The client's node died before the reply, or an outage outlasted its session.
         case lost = "elements lost with their node or session"

@@ -11,27 +11,30 @@ struct FrontEnd {
     let group: SimulatedGroupHost?
     let pipeline: RequestPipeline
     let forwarder: WorldClient
+    let watches: WatchHub
 }
 
-/// In the `redis` scenario, group nodes and gateways run the server's `RequestPipeline`.
+/// In the `redis` and `watch` scenarios, group nodes and gateways run the server's `RequestPipeline`.
 extension World {
     private static let forwardTimeout: Duration = .seconds(2)
 
     /// Creates it on first use. Returns `nil` unless the node runs a replica of a shard group, or a gateway.
     mutating func frontEnd(of node: Int) -> FrontEnd? {
         if let existing = nodes[node].frontEnd { return existing }
-        guard options.usesRedis, let shell = nodes[node].shell else { return nil }
+        guard options.usesRedis || options.watches, let shell = nodes[node].shell else { return nil }
         let group = (shell as? SimulatedReplica<GroupMachine>).map {
             SimulatedGroupHost(nodes[node], index: node, $0, outbox)
         }
         guard group != nil || initialVersion == .newest else { return nil }
         let host: SimulatedHost = group ?? SimulatedGateway(nodes[node], index: node, outbox)
         let pipeline = RequestPipeline(
-            host, group: group, gateway: host as? SimulatedGateway, forwardsByDefault: group == nil)
+            host, group: group, gateway: host as? SimulatedGateway, forwardsByDefault: group == nil,
+            historySignal: (shell as? SimulatedReplica<GroupMachine>)?.machine.historySignal, watchLimits: watchLimits)
         let forwarder = newClient(clients.count, life: 1)
         forwarder.place = node
         clients.append(forwarder)
-        nodes[node].frontEnd = FrontEnd(host: host, group: group, pipeline: pipeline, forwarder: forwarder)
+        nodes[node].frontEnd = FrontEnd(
+            host: host, group: group, pipeline: pipeline, forwarder: forwarder, watches: WatchHub(pipeline))
         shareMap(on: node)
         after(1, on: node) { try group == nil ? $0.followMap(onGateway: node) : $0.measureSpace(of: node) }
         after(1_000, on: node) { try $0.tickFrontEnd(of: node) }
@@ -73,6 +76,7 @@ extension World {
 
     /// Returns false for a native client's read-only transaction, because the TTL checks must observe its snapshot.
     mutating func handleInPipeline(_ request: Request, _ decoded: KvRequest) -> Bool {
+        if !options.usesRedis, case .operation = decoded.body { return false }
         if request.from < 0, case .transact(_, nil) = decoded.operation { return false }
         guard let frontEnd = frontEnd(of: request.to) else { return false }
         frontEnd.host.openRequests += 1

@@ -22,13 +22,13 @@ package final class SimulatedReplica<Machine: StateMachine>: ReplicaShell where 
     package init(
         gid: GroupID, engine: any StorageEngine, machine: Machine, id: ReplicaID, incarnation: Incarnation,
         configuration: ReplicaDriver.Configuration, seed: UInt64, now: Milliseconds,
-        isSynced: Bool = true, wrap: @escaping (Machine.Reply) -> MachineReply
+        isSynced: Bool = true, observer: ApplyObserver<Machine>? = nil, wrap: @escaping (Machine.Reply) -> MachineReply
     ) throws(EngineError) {
         if isSynced { try engine.sync() }
         let table = try FamilyTable(engine: engine)
         let layout = try table.layout(of: gid)
         let view = try engine.snapshot()
-        let opened = try GroupStorage.open(layout, machine: ObservedMachine(machine), in: view)
+        let opened = try GroupStorage.open(layout, machine: ObservedMachine(machine, observer: observer), in: view)
         view.close()
         try table.sweepUnmapped(plant: configuration.core.plant)
         storage = opened.storage

@@ -226,6 +226,7 @@ extension World {
         switch reply {
         case .group(let reply):
             let entry: Entry = try checkExpiry(entry, reply, node)
+            if isLockCommand(entry) { return }
             if try observeRedis(entry, reply, on: node) { return }
             switch model.apply(entry, reply, of: group) {
             case .nothing: return

@@ -131,12 +131,13 @@ extension World {
                 configuration: knobs.driver, seed: seed, now: now
             ) { .controller($0) }
         } else {
-            var machine = GroupMachine()
+            var machine = GroupMachine(historySignal: HistorySignal())
             machine.plant = options.plant?.inGroup
             startExpiry(&machine, on: node)
             shell = try SimulatedReplica(
                 gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
-                configuration: knobs.driver, seed: seed, now: now
+                configuration: knobs.driver, seed: seed, now: now,
+                observer: options.watches ? watches.changes.observe : nil
             ) { .group($0) }
         }
         nodes[node].shell = shell

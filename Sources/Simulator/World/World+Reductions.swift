@@ -54,6 +54,11 @@ extension World.Options: RunOptions {
             healingTime = 12_000
             return true
         }
+        if scenario == "watch" {
+            // The runs without Redis clients have flushes, forced commands and lost groups.
+            (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)
+            return true
+        }
         if scenario == "hosts" || scenario == "many-hosts" {
             hosts = scenario == "hosts" ? 3 + Int(seed % 4) : 100
             (faultyTime, healingTime) = (40_000, 30_000)

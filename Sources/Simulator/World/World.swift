@@ -27,6 +27,8 @@ public struct World {
         public var upgrades: Bool = false
         /// Adds Redis clients, and runs the server's request pipeline. No fault or operator discards data.
         public var usesRedis: Bool = false
+        /// Adds watchers, and with Redis clients also lock owners.
+        public var watches: Bool = false
         /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.
         public var hosts: Int = 0
         /// Virtual milliseconds with faults.
@@ -111,6 +113,7 @@ public struct World {
     /// Nodes that were asked who leads, and have not answered.
     var surveys: [UInt64: Int] = [:]
     var history = ClusterHistory()
+    var watches: WatchScenario = WatchScenario()
     var redis: RedisClients = RedisClients()
     let managed: ManagedHosts = ManagedHosts()
     let outbox: Outbox = Outbox()
@@ -233,6 +236,7 @@ public struct World {
             queue.schedule(.redis { $0.runScans() }, at: 800)
             queue.schedule(.redis { try $0.stopRedisClients() }, at: options.faultyTime + options.healingTime - 2_000)
         }
+        if options.watches { startWatchers() }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)

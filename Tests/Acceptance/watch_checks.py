@@ -1,0 +1,230 @@
+"""Watches and locks on real processes."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import grpc
+
+from auth_cluster import PASSWORD, AuthCluster
+from checks import check
+from harness import PROGRAM, ROOT, Cluster, Writers, require, wait_for
+from managed_cluster import ManagedCluster
+from redis_checks import Line
+from restore_checks import restore, stop
+from rpc import watch_pb2
+from small_disks import small_disks
+
+
+class Background(contextlib.AbstractContextManager):
+    def __init__(self, cluster, *words, program=PROGRAM, env=None):
+        self.path = Path(tempfile.mkdtemp(dir=cluster.path))
+        with open(self.path / "out", "wb") as out, open(self.path / "err", "wb") as err:
+            self.process = subprocess.Popen(
+                [program, *words], stdin=subprocess.DEVNULL, stdout=out, stderr=err, env=cluster.environment(env))
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def errors(self):
+        return (self.path / "err").read_text()
+
+    def lines(self, count=0):
+        wait_for(f"{count} lines", lambda: (self.path / "out").read_text().count("\n") >= count)
+        return (self.path / "out").read_text().split("\n")[:-1]
+
+    def events(self, count=0):
+        return [json.loads(line) for line in self.lines(count)]
+
+    def wait_for_note(self, text):
+        wait_for(text, lambda: text in self.errors() or require(False, self.errors()))
+
+    def require_exit(self, code, text):
+        require(self.process.wait(60) == code and text in self.errors(), f"{self.process.poll()}: {self.errors()}")
+
+
+@contextlib.contextmanager
+def watching(cluster, *words, env=None):
+    with Background(cluster, "kv", "watch", "-w", "json", "--timeout", "60", *words, env=env) as watch:
+        watch.wait_for_note("watching")
+        yield watch
+
+
+def stream(channel, **fields):
+    call = channel.unary_stream("/flotilla.v1.Watch/Watch", response_deserializer=watch_pb2.WatchResponse.FromString)
+    return call(watch_pb2.WatchRequest(**fields).SerializeToString(), timeout=90)
+
+
+def single_node(engine):
+    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, resp=["--resp-proxy"])
+
+
+@check(["mixed"])
+def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
+    with Cluster(engine, controllers=1, shards=4, retain=100).up() as cluster:
+        cluster.put_many([(f"old{number}", "v") for number in range(200)])
+        with Writers(cluster, count=4, rest=0.02) as writers:
+            with watching(cluster, "--prefix", "", "--initial") as first:
+                for shard, owner in enumerate(cluster.query()["shards"]):
+                    cluster.move(shard, 201 - owner)
+                    cluster.run("kv", "delete", f"old{shard}", "--timeout", "60")
+                    leader = cluster.leader(owner)
+                    leader.kill()
+                    leader.start()
+                cluster.wait_settled()
+                require(first.process.poll() is None, first.errors())
+            stop(cluster.nodes)
+            cluster.start()
+            cluster.ready()
+        writers.verify()
+        events, contents = first.events()[:-3], cluster.contents()
+        with watching(cluster, "--prefix", "", "--from", events[-1]["token"]) as second:
+            events += second.events()
+        mirror = {}
+        for event in events:
+            old = mirror.pop(event["key"], None)
+            if event["type"] == "put":
+                mirror[event["key"]] = event["value"]
+                require(old is None or event["value"].removeprefix(old).count(";") == 1, f"{event} follows {old}")
+        require(mirror == contents, "the mirror differs from a scan")
+        cluster.run("group", "check")
+
+
+@check(["lmdb"])
+def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
+    with single_node(engine).up() as cluster, single_node("sqlite") as restored:
+        [node] = cluster.group(100)
+        with watching(cluster, "k") as watch, Line(node.resp_port) as line:
+            line.pipeline(("HSET", "k", "a", "1"), ("SET", "k", b"\xff", "PX", "50"))
+            changed, put, expired = watch.events(3)
+        require((changed["collection"], put["valueBase64"], expired["type"]) == ("hash", "/w==", "expire"), put)
+        token = put["token"]
+        require(cluster.cli("kv", "watch", "k", "--from", token[:-1])[0] == 64, "a truncated token is accepted")
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
+        cluster.run("snapshot", "verify", f"{cluster.path}/backup")
+        require(restore(f"{cluster.path}/backup", f"{restored.path}/new", restored, "sqlite")[0] == 0, "restore")
+        for new in restored.nodes:
+            new.directory = f"{restored.path}/new/{os.path.basename(new.directory)}"
+        node.kill()
+        cluster.run("group", "recover", "--db", node.directory, "--force-new-membership")
+        for each in (cluster, restored):
+            each.start()
+            each.ready()
+            with watching(each, "k") as watch:
+                code, _, error = each.cli("kv", "watch", "k", "--from", token)
+                require(code == 2 and "list again" in error, f"exit {code}: {error}")
+                each.run("kv", "put", "k", "new")
+                require(watch.events(1)[0]["value"] == "new", "a new watch gets old changes")
+
+
+@check(["rocksdb"])
+def watch_python_example_discovers_services_through_a_host_restart(engine):
+    with ManagedCluster(engine, hosts=1) as cluster:
+        cluster.init("--replicas", "1")
+        subprocess.check_call(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", "flotilla/v1/watch.proto"])
+        cluster.run("kv", "put", "web/1", "one")
+        words = [f"{ROOT}/Examples/python/discover.py", cluster.endpoints, "web/"]
+        with Background(cluster, *words, program=sys.executable, env={"PYTHONPATH": cluster.path}) as example:
+            example.lines(1)
+            cluster.hosts[0].kill(signal.SIGTERM)
+            cluster.start()
+            cluster.run("kv", "put", "web/2", "two", "--timeout", "60")
+            example.lines(2)
+            cluster.run("kv", "put", "web/1", "one", "--ttl", "100ms")
+            require(example.lines(3) == ["['one']", "['one', 'two']", "['two']"], example.lines())
+
+
+@check(["sqlite"], waits=True)
+def watch_on_a_controller_catches_up_and_ends_when_it_is_cut_off(engine):
+    with single_node(engine).up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
+        responses, numbers = stream(channel, key=b"k"), []
+        next(responses)
+        # More than the node's cache and the client's window.
+        cluster.put_many([("k", f"{number}" + "v" * 100_000) for number in range(100, 300)])
+        while len(numbers) < 200:
+            numbers += [int(event.value[:3]) for event in next(responses).events]
+        require(numbers == list(range(100, 300)), numbers)
+        cluster.group(100)[0].signal(signal.SIGSTOP)
+        with contextlib.suppress(grpc.RpcError):
+            list(responses)
+        require(responses.code() == grpc.StatusCode.UNAVAILABLE, responses.details())
+
+
+@check(["rocksdb"])
+def watch_needs_read_permission_and_ends_when_it_is_revoked(engine):
+    kim = {"FLOTILLA_USER": "kim", "FLOTILLA_PASSWORD": PASSWORD}
+    with AuthCluster(engine).up() as cluster:
+        cluster.add_user("kim", "--read", "a/", password=PASSWORD)
+        cluster.enable()
+        cluster.refuses("may not read", "kv", "watch", "--prefix", "a", env=kim)
+        require(cluster.kv("kim", history_query=bytes([1, 0, 1, 0, 1, 0]))[0] == "PERMISSION_DENIED", "raw history")
+        with watching(cluster, "--prefix", "a/", env=kim) as watch:
+            cluster.run("kv", "put", "a/1", "v")
+            watch.events(1)
+            cluster.run("user", "revoke", "kim", "kim-role")
+            cluster.run("kv", "put", "a/2", "secret")
+            watch.require_exit(1, "may not read")
+            require(len(watch.events()) == 1, "a revoked user got an event")
+
+
+@check(["lmdb"], slow="it fills a disk")
+def watch_history_is_dropped_on_a_full_disk(engine):
+    with small_disks(engine, [100]) as disks, watching(disks.cluster, "--prefix", "k") as watch:
+        disks.run([("SET", f"k{number}", "v" * 1_000) for number in range(2_000)])
+        watch.events(2_000)
+        disks.leave_free(disks.nodes[0], -30)
+        watch.require_exit(2, "list again")
+        disks.run([("DEL", f"k{number}") for number in range(2_000)])
+        os.remove(f"{disks.nodes[0].directory}/ballast")
+        disks.require_recovery(1)
+        with watching(disks.cluster, "--prefix", "k", "--initial") as again:
+            require(again.events() == [], "deleted keys are listed")
+
+
+@check(["rocksdb"])
+def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
+    with single_node(engine).up() as cluster, contextlib.ExitStack() as stack:
+        script = f"cd {cluster.path} && mkdir held && echo $FLOTILLA_FENCING_TOKEN >>tokens && sleep .1 && rmdir held"
+        words = ["lock", "job", "--ttl", "10m", "--", "sh", "-c"]
+        holder = stack.enter_context(Background(cluster, *words, "trap 'exit 7' TERM; echo; sleep 90 & wait"))
+        holder.lines(1)
+        require(cluster.cli("lock", "job", "--wait", "100ms", "--", "true")[0] == 2, "--wait")
+        waiters = [stack.enter_context(Background(cluster, *words, script)) for _ in range(4)]
+        for waiter in waiters:
+            waiter.wait_for_note("waiting")
+        holder.process.terminate()
+        holder.require_exit(7, "")
+        for waiter in waiters:
+            waiter.require_exit(0, "")
+        tokens = [int(line) for line in Path(cluster.path, "tokens").read_text().split()]
+        require(len(tokens) == 4 and tokens == sorted(set(tokens)), tokens)
+        require(cluster.cli("lock", "job", "--", "no-such-program")[0] == 127 and not cluster.get("job"), "no program")
+        cluster.run("kv", "put", "job", "data")
+        require("not a lock" in cluster.cli("lock", "job", "--", "true")[2] and cluster.get("job") == "data", "data")
+
+
+@check(["rocksdb"], waits=True)
+def lock_holder_stops_all_descendants_when_it_cannot_hold_the_lock(engine):
+    # The inner shell ignores SIGTERM, has its own session, and loses its parent.
+    script = "(setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 90' &); sleep 90"
+    with single_node(engine).up() as cluster:
+        for fault in ("killed", "overwritten", "cut off"):
+            with Background(cluster, "lock", fault, "--ttl", "4s", "--", "sh", "-c", script) as holder:
+                orphan = Path(f"/proc/{holder.lines(1)[0]}/cwd")
+                if fault == "killed":
+                    holder.process.kill()
+                    cluster.run("lock", fault, "--", "true")
+                elif fault == "overwritten":
+                    cluster.run("kv", "put", fault, "other")
+                    holder.require_exit(75, "lock was lost")
+                    require(cluster.get(fault) == "other", "the release deleted another owner's key")
+                else:
+                    cluster.group(100)[0].signal(signal.SIGSTOP)
+                    holder.require_exit(75, "lock was lost")
+                require(not orphan.exists(), f"{fault}: a descendant outlived the lock")

@@ -1,0 +1,235 @@
+import FlotillaPipeline
+import FlotillaSharding
+import Keyspace
+import Testing
+
+/// A watch on a `TestNode`. Like a stream, it asks for updates only after it has been woken.
+private final class TestWatch: @unchecked Sendable {
+    let (node, hub): (TestNode, WatchHub)
+    private(set) var updates: [WatchUpdate] = []
+    private var watcher: Watcher?
+    private var isAwake = false
+
+    init(_ node: TestNode, _ hub: WatchHub, _ target: WatchTarget, _ start: Watcher.Start) {
+        (self.node, self.hub) = (node, hub)
+        watcher = Watcher(target, from: start, for: Caller(origin: .unknown)) { [weak self] in self?.isAwake = true }
+        watcher.map(hub.open)
+    }
+
+    var token: WatchToken { get throws { try #require(updates.last).token } }
+
+    func close() { watcher.map(hub.close) }
+
+    @discardableResult func read(updates limit: Int = 1_000) throws -> [String] {
+        let first = updates.count
+        try node.settle()
+        while let watcher, updates.count - first < limit, exchange(&isAwake, with: false) {
+            if let update = try hub.next(for: watcher) {
+                updates.append(update)
+                isAwake = true
+            }
+            try node.settle()
+        }
+        return updates[first...].flatMap(\.events).map {
+            "\($0.isInitial ? "has" : $0.kind.rawValue) "
+                + String(decoding: $0.key + ($0.value.isEmpty ? [] : [61]) + $0.value, as: UTF8.self)
+        }
+    }
+
+    func error() throws -> KvError? {
+        do { try read() } catch WatchFailure.error(let error) { return error }
+        return nil
+    }
+}
+
+/// The numbers in comments are bugs of etcd-io/etcd.
+@Suite struct WatchTests {
+    private struct Rig {
+        let (node, hub): (TestNode, WatchHub)
+
+        init(version: ClusterVersion = .newest, _ configure: (inout WatchLimits) -> Void = { _ in }) throws {
+            var limits = WatchLimits()
+            limits.retention.age = 40_000
+            configure(&limits)
+            node = try TestNode(version: version, watchLimits: limits)
+            node.timers = []
+            hub = WatchHub(node.pipeline)
+        }
+
+        func open(_ target: WatchTarget = .prefix(""), _ start: Watcher.Start = .now) -> TestWatch {
+            TestWatch(node, hub, target, start)
+        }
+
+        func started(_ target: WatchTarget = .prefix("")) throws -> TestWatch {
+            let watch = open(target)
+            #expect(try watch.read() == [] && watch.updates.count == 1)
+            return watch
+        }
+
+        func resumed(_ token: WatchToken, _ target: WatchTarget = .prefix("")) throws -> [String] {
+            try open(target, .after(token)).read()
+        }
+
+        func run(_ steps: (String, KeyAction)...) throws {
+            try node.apply(GroupCommand.transact(KvTransaction(steps.map { KeyStep(bytes($0), $1) }), nil).proposal)
+        }
+
+        func pass(seconds: Int, reading watch: TestWatch? = nil) throws {
+            for _ in 0..<seconds {
+                try node.runTimers(milliseconds: 1_000)
+                try node.apply(GroupCommand.passTime.proposal)
+                try watch?.read()
+            }
+        }
+    }
+
+    @Test func onlyCommittedChangesOfTheTargetArrive() throws {
+        let rig = try Rig()
+        try rig.node.put("a", "old")
+        let (key, prefix) = try (rig.started(.key("a")), rig.started(.prefix("a")))
+        for name in ["a", "ab", "b"] { try rig.node.put(name, "1") }
+        try rig.run(("a", .set(value: [], if: .absent)))
+        for _ in 0..<2 { try rig.run(("a", .delete())) }
+        #expect(try key.read() == ["put a=1", "delete a"])
+        #expect(try prefix.read().sorted() == ["delete a", "put a=1", "put ab=1"])
+    }
+
+    @Test func aKeyExpiresWithoutWritesAndBeforeItIsOverwritten() throws {
+        let rig = try Rig()
+        let watch = try rig.started()
+        try rig.run(("a", .set(value: [], .lasts(1_500))))
+        for _ in 0..<2 {
+            try rig.node.runTimers(milliseconds: 900)
+            _ = rig.node.pipeline.tick()
+        }
+        #expect(try watch.read() == ["put a", "expire a"])
+        try rig.run(("a", .set(value: [], .lasts(5))))
+        rig.node.advance(milliseconds: 10)
+        try rig.node.put("a", "new")
+        #expect(try watch.read() == ["put a", "expire a", "put a=new"])
+    }
+
+    @Test(arguments: [false, true]) func aTransactionIsOneUpdateAndResumesAtEachEvent(isLive: Bool) throws {
+        let rig = try Rig { ($0.pageBytes, $0.retention.bytes) = (1, 1) }
+        let live = try rig.started()
+        var token = try live.token
+        try rig.run(("{t}1", .set(value: [])), ("{t}2", .set(value: [])), ("{t}3", .set(value: [])))
+        let watch = isLive ? live : rig.open(.prefix(""), .after(token))
+        let all = try watch.read()
+        #expect(all.count == 3 && watch.updates.count { !$0.events.isEmpty } == 1)
+        for (index, event) in watch.updates.flatMap(\.events).enumerated() {
+            token.advance(past: event)
+            #expect(try rig.resumed(token) == Array(all[(index + 1)...]))
+        }
+    }
+
+    @Test func aListingResumesAndLeavesChangedKeysToTheHistory() throws {
+        let rig = try Rig { $0.pageBytes = 1 }
+        for key in ["a", "b", "c", "d"] { try rig.node.put(key, "1") }
+        let watch = rig.open(.prefix(""), .initial)
+        #expect(try watch.read(updates: 2) == ["has b=1"] && watch.updates.allSatisfy { !$0.isCaughtUp })
+        for key in ["b", "c"] { try rig.node.put(key, "2") }
+        #expect(try rig.resumed(watch.token) == ["has a=1", "has d=1", "put b=2", "put c=2"])
+    }
+
+    /// #20221
+    @Test func aTokenFromTheFutureOrAnotherClusterExpires() throws {
+        let rig = try Rig()
+        let token = try rig.started().token
+        let future = token.positions.map { HistoryPosition(version: $0.version + 1) }
+        for (cluster, positions) in [(token.cluster, future), (token.cluster + 1, token.positions)] {
+            #expect(throws: WatchFailure.expired) {
+                try rig.resumed(WatchToken(cluster: cluster, shardCount: 2, .prefix(""), positions, nil))
+            }
+        }
+        #expect(try rig.open(.prefix("a"), .after(token)).error()?.code == .invalidArgument)
+    }
+
+    /// #18089 and #19179
+    @Test(arguments: [300, 365] as [UInt64]) func aTokenAtTheTrimmedEdgeGetsEveryDeleteOrExpires(bytes: UInt64) throws {
+        let rig = try Rig { $0.retention.bytes = bytes }
+        let watch = try rig.started()
+        var (tokens, all) = ([WatchToken](), [String]())
+        for number in 0..<20 {
+            tokens.append(try watch.token)
+            try rig.run(("a", number % 2 == 0 ? .set(value: []) : .delete()))
+            all += try watch.read()
+        }
+        let results = tokens.map { try? rig.resumed($0) }
+        let edge = try #require(results.firstIndex { $0 != nil })
+        #expect((12...16).contains(edge) && Array(results[edge...]) == (edge..<20).map { Array(all[$0...]) })
+    }
+
+    /// #15220 and #17529
+    @Test func aStalledWatcherMissesNothingAndItsProgressOvertakesNoEvent() throws {
+        let rig = try Rig { ($0.cacheBytes, $0.pageBytes, $0.progressInterval) = (300, 200, 500) }
+        let watch = try rig.started()
+        for number in 0..<30 {
+            try rig.node.put(number == 29 ? "a" : "b", "\(number)")
+            try rig.pass(seconds: 1)
+        }
+        let all = try watch.read()
+        #expect(all.filter { $0 != "put a=29" } == (0..<29).map { "put b=\($0)" })
+        #expect(all.prefix(10).contains("put a=29"))
+        var received = 0
+        for update in watch.updates {
+            received += update.events.count
+            #expect(try rig.resumed(update.token).sorted() == all[received...].sorted())
+        }
+    }
+
+    /// #15271
+    @Test func aNodeThatIsCutOffEndsItsWatchesAndResumesNone() throws {
+        let rig = try Rig()
+        let watch = try rig.started()
+        rig.node.isLeader = false
+        try rig.node.runTimers(milliseconds: WatchLimits.silenceMax + 2_000)
+        #expect(try watch.error()?.code == .unavailable)
+        let resumed = try rig.open(.prefix(""), .after(watch.token))
+        #expect(try resumed.read() == [] && resumed.updates.isEmpty)
+    }
+
+    @Test func progressKeepsAnIdleTokenValidWhileOldOnesExpire() throws {
+        let rig = try Rig()
+        let (idle, busy) = try (rig.started(.key("b")), rig.started(.key("c")))
+        let old = try idle.token
+        try rig.node.put("c", "1")
+        busy.close()
+        try rig.pass(seconds: 200, reading: idle)
+        idle.close()
+        try rig.node.put("b", "1")
+        try rig.pass(seconds: 39)
+        #expect(try rig.resumed(idle.token, .key("b")) == ["put b=1"])
+        #expect(throws: WatchFailure.expired) { try rig.resumed(old, .key("b")) }
+    }
+
+    @Test func aWatcherWhoseInterestHasLapsedExpires() throws {
+        let rig = try Rig()
+        let (stalled, active) = try (rig.started(.key("b")), rig.started(.key("c")))
+        try rig.pass(seconds: 90, reading: active)
+        try rig.node.put("b", "unrecorded")
+        _ = try rig.started(.key("b"))
+        #expect(throws: WatchFailure.expired) { try stalled.read() }
+    }
+
+    @Test func aFullDiskDropsTheHistoryAndRefusesWatches() throws {
+        let rig = try Rig()
+        let watch = try rig.started()
+        try rig.node.put("a", "1")
+        try rig.node.reportSpace(.removalsOnly)
+        _ = rig.node.pipeline.tick()
+        #expect(throws: WatchFailure.expired) { try watch.read() }
+        #expect(try !GroupReader(rig.node.layout, in: rig.node.snapshot()).hasHistory())
+        #expect(try rig.open().error()?.code == .noSpace)
+    }
+
+    @Test func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
+        let rig = try Rig { $0.watchersMax = 1 }
+        for number in 0..<WatchRegistration.prefixesMax { try rig.started(.prefix("\(number)")).close() }
+        #expect(try rig.open(.prefix("more")).error()?.message.contains("1024 watched prefixes") == true)
+        #expect(try rig.open(.prefix("1")).error()?.message.contains("limit of 1 watchers") == true)
+        #expect(try rig.open(.key("")).error()?.code == .invalidArgument)
+        let old = try Rig(version: .v3)
+        #expect(try old.open().error()?.message.contains("upgrade finalize") == true && old.node.commits.isEmpty)
+    }
+}
