@@ -29,6 +29,26 @@ import Testing
         #expect(try await successor.list() == (1...20).map(String.init).joined(separator: " "))
     }
 
+    @Test(arguments: [EngineKind.memory] + EngineKind.durable)
+    func publicInstallKeepsTheCallersFiles(kind: EngineKind) async throws {
+        let files = FileManager.default
+        let directory = files.temporaryDirectory.appendingPathComponent("flotilla-export-\(UUID())").path
+        defer { try? files.removeItem(atPath: directory) }
+        let group = try HostGroup([kind])
+        defer { group.stop() }
+        let leader = await group.nextLeader()
+        _ = await leader.propose("a")
+        try #require(await leader.list() == "a")
+        // RocksDB moves files of its own format into the engine.
+        let exported = try leader.host.exportSnapshot(for: nil, formats: [ChunkFormat.portable], to: directory)
+        try #require(exported.manifests.contains { !$0.files.isEmpty })
+        let paths = try files.subpathsOfDirectory(atPath: directory).sorted()
+        for _ in 1...2 {
+            try leader.host.install(exported.header, manifests: exported.manifests, from: directory)
+            #expect(try files.subpathsOfDirectory(atPath: directory).sorted() == paths)
+        }
+    }
+
     @Test func aFollowerSendsItsClientsToTheLeader() async throws {
         let group = try HostGroup([.memory, .memory, .memory])
         defer { group.stop() }
