@@ -11,7 +11,7 @@ import Testing
         #expect(reports.compactMap(\.violation) == [])
         let counts: [KeyPath<World.Report, Int>] = [
             \.hostsLost, \.zonesLost, \.disksLost, \.replicasDeleted, \.moves, \.conversions, \.backupsExpired,
-            \.silentlyDamaged, \.repairs,
+            \.silentlyDamaged, \.repairs, \.hostsFilled,
         ]
         for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
     }

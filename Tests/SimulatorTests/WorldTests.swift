@@ -49,6 +49,7 @@ import Testing
         #expect(total.crashes > 0 && total.snapshots > 0 && total.changes > 0 && total.maps > 0)
         #expect(total.moves > 0 && total.resumed > 0 && total.damaged > 0)
         #expect(total.heldProposals > 0)
+        #expect(total.closedExports > 0 && total.streamedExports > total.closedExports)
         #expect(total.runsWithMoves >= 9, "moves in \(total.runsWithMoves) of 15 runs")
         #expect(total.bitsFlipped > 0 && total.disksLost > 0 && total.busy > 0)
         #expect(total.unknown > 0 && total.failed > 0 && total.repeats > 0 && total.clientCrashes > 0)

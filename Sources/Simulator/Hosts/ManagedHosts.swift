@@ -13,6 +13,7 @@ final class ManagedHosts {
         /// Nodes that ask for a planned restart.
         var restarts: Set<Int> = []
         var backups: SimulatedBackupRunner?
+        var smallDisk: SmallDisk?
         var downUntil: UInt64 = 0
         var isFlapping: Bool = false
         var isDestroyed: Bool = false

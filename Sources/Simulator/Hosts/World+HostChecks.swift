@@ -9,7 +9,7 @@ extension World {
     }
 
     /// The membership after all entries that any replica has applied.
-    private func committedMembership(of gid: GroupID) throws -> Membership {
+    func committedMembership(of gid: GroupID) throws -> Membership {
         var known = managed.memberships[gid] ?? (0, groups[gid].record?.membership ?? .none)
         for entry in groups[gid].knowledge.committed[known.entries...].map(\.entry) where entry.kind == .membership {
             let change = try MembershipChange(encoded: entry.payload)
@@ -57,7 +57,9 @@ extension World {
             for place in places where gid != .controller { load[place.id, default: 0] += 1 }
         }
         for host in hosts {
-            if hosts.contains(where: { $0.zone == host.zone && load[$0.id] ?? 0 > (load[host.id] ?? 0) + 1 }) {
+            if !hasSmallDisk(host.id),
+                hosts.contains(where: { $0.zone == host.zone && load[$0.id] ?? 0 > (load[host.id] ?? 0) + 1 })
+            {
                 try violate("host \(host.id) ends with less than its share of replicas")
             }
             if let left = managed.registry.replicas(on: host.id).first(where: { $0.state != .member }) {

@@ -24,6 +24,7 @@ extension World {
         administrator.isJoined = true
         queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
         queue.schedule(.hosts { try $0.injectHostFault() }, at: 3_000)
+        scheduleSmallHost()
     }
 
     @discardableResult
@@ -71,6 +72,7 @@ extension World {
 
     private mutating func supervise(_ machine: ManagedHosts.Machine) throws -> HostReport {
         var report = machine.report
+        report.freeBytes = try measureDisk(of: machine)
         guard let registry = machine.registry else { return report }
         report.revision = registry.revision
         let assigned = registry.replicas(on: report.id)

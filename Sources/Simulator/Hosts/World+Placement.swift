@@ -73,6 +73,7 @@ extension World {
             note(node, "\(activity.subject): \(activity.text)")
         }
         managed.activities = plan.activities
+        try checkSpace(for: plan.registry, after: stored, statuses, on: node)
         for action in plan.actions {
             // Some requests arrive after the controller has moved on.
             queue.schedule(
@@ -116,6 +117,10 @@ extension World {
             var member = NodeStatus.Member(id: $0.id.rawValue, address: $0.address, isVoter: $0.standing == .voter)
             member.isInactive = core.isLeader && !core.isLive($0.id)
             return member
+        }
+        if modelsHostDisks {
+            status.storageBytes = Self.replicaBytes
+            status.isShortOfSpace = nodes[node].fullUntil > now
         }
         let marks = try? marks(node)
         if marks?.unverifiedAt != nil { status.alarms.append(.init(.unverifiedSnapshot, "")) }

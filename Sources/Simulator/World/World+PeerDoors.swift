@@ -340,6 +340,7 @@ extension World {
         }
         nodes[node].desks.files[id] = file
         nodes[node].desks.exports.made(id, now: now)
+        if !file.rows.isEmpty { streamIfShortOfSpace(id, on: node) }
         for then in nodes[node].desks.waiting.removeValue(forKey: id) ?? [] {
             try then(&self, .success(.export(file.offer)))
         }

@@ -24,6 +24,9 @@ extension World {
         public var curbed = 0
         /// Pages of changes that ended inside a log entry.
         public var splitEntries: Int = 0
+        /// Exports that were streamed for lack of disk space, and those that their source closed early.
+        public var streamedExports: Int = 0
+        public var closedExports: Int = 0
         /// Copies that members got from their own group, and moves that were ended by force.
         public var fromFellows = 0
         public var forced = 0
@@ -64,6 +67,8 @@ extension World {
         public var finalizedUnderFaults: Int = 0
         public var hostsLost: Int = 0
         public var zonesLost: Int = 0
+        /// Hosts whose disk became full for the rest of the run.
+        public var hostsFilled: Int = 0
         public var replicasDeleted: Int = 0
         public var conversions: Int = 0
         public var backupsExpired: Int = 0
@@ -89,6 +94,8 @@ extension World {
             inherited += other.inherited
             curbed += other.curbed
             splitEntries += other.splitEntries
+            streamedExports += other.streamedExports
+            closedExports += other.closedExports
             groupsLost += other.groupsLost
             writesLost += other.writesLost
             bitsFlipped += other.bitsFlipped
@@ -114,6 +121,7 @@ extension World {
             finalizedUnderFaults += other.finalizedUnderFaults
             hostsLost += other.hostsLost
             zonesLost += other.zonesLost
+            hostsFilled += other.hostsFilled
             replicasDeleted += other.replicasDeleted
             conversions += other.conversions
             backupsExpired += other.backupsExpired
@@ -129,6 +137,7 @@ extension World {
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
                 + "\(splitEntries) pages ended inside an entry, \(heldProposals) proposals held, "
+                + "\(streamedExports) exports streamed (\(closedExports) closed for space), "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
@@ -136,7 +145,7 @@ extension World {
             let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
             let hosts =
                 ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted, "
-                + "\(conversions) conversions, \(backupsExpired) backups expired"
+                + "\(hostsFilled) hosts filled, \(conversions) conversions, \(backupsExpired) backups expired"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
                 + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")
