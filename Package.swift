@@ -197,7 +197,8 @@ var targets: [Target] = [
     .testTarget(
         name: "ShardingTests",
         dependencies: [
-            "FlotillaAuth", "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaSharding", "RaftLog",
+            "FlotillaAuth", "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaPipeline",
+            "FlotillaSharding", "RaftLog",
             "Engines",
             "FlotillaTelemetry",
         ],

@@ -12,6 +12,8 @@ public struct Execution {
     public let nextExpiry: UInt64?
     /// Bytes read and written.
     public let cost: Int
+    /// `nil` unless they were requested.
+    package let events: [KeyspaceEvent]?
 }
 
 extension Transaction {
@@ -23,12 +25,13 @@ extension Transaction {
     ///   - rules: in apply, the active cluster version.
     public func execute(
         on source: any RowSource, version: UInt64, isLogged: Bool, rules: ClusterVersion = .newest,
-        interruption: RequestBudget.Interruption? = nil
+        interruption: RequestBudget.Interruption? = nil, collectsEvents: Bool = false
     ) throws -> Execution {
         let isBuffered: Bool = isLogged || !traits.isDisjoint(with: [.prefix, .typed])
         let budget = RequestBudget(isLogged: isLogged, rules: rules, interruption: interruption)
         var rows = RowView(source, version: version, isBuffered: isBuffered, budget)
         rows.scriptTime = scriptTime
+        if collectsEvents { rows.events = [] }
         if isLogged || traits.contains(.prefix) { _ = try rows.now() }
         var results: [CommandResult] = []
         let succeeded: Bool = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
@@ -37,7 +40,7 @@ extension Transaction {
         return Execution(
             outcome: CommandOutcome(results, time: rows.time ?? 0, isCarriedOut: succeeded), keys: rows.keys,
             rows: changed,
-            nextExpiry: rows.nextExpiry, cost: budget.cost)
+            nextExpiry: rows.nextExpiry, cost: budget.cost, events: rows.events)
     }
 
     func guardsHold(on rows: inout RowView) throws -> Bool {

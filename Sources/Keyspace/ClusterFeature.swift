@@ -44,6 +44,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case managedHosts
     /// Shards record the changes of watched keys.
     case watch
+    /// The shard map has Redis's `notify-keyspace-events`.
+    case keyspaceNotifications
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -53,7 +55,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
             .v3
         case .groupScans, .movePriority, .managedHosts, .watch: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
-        case .collectionMaintenance, .scriptBatches, .wakeBatches: .v4
+        case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         }
     }
 
@@ -84,6 +86,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .wakeBatches: "waking several clients"
         case .managedHosts: "a managed host"
         case .watch: "a watch"
+        case .keyspaceNotifications: NotificationFlags.settingName
         }
     }
 }

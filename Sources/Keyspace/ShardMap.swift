@@ -94,6 +94,8 @@ public struct ShardMap: Sendable, Equatable {
     package var resetEpochs: [ShardID: UInt64] = [:]
     /// Applies to all migrations. Any other than `normal` needs cluster version 4.
     public package(set) var movePriority: MovePriority = .normal
+    /// Redis's `notify-keyspace-events`. Any flag needs cluster version 4.
+    package var notifications: NotificationFlags = []
 
     /// The first eight bytes of the cluster's ID as a big-endian number, which requests carry; 0: there are none.
     public static func mark(ofCluster id: [UInt8]) -> UInt64 {
@@ -178,11 +180,13 @@ public struct ShardMap: Sendable, Equatable {
             }
         }
         if version >= 5 { writer.byte(movePriority.rawValue) }
+        if version >= 6 { writer.varint(UInt64(notifications.rawValue)) }
         return writer.bytes
     }
 
     /// The lowest that has room for what the map holds: what needs no newer one is read by older programs.
     private var version: UInt8 {
+        if !notifications.isEmpty { return 6 }
         if movePriority != .normal { return 5 }
         if !resetEpochs.isEmpty { return 4 }
         // Only version 3 has weights and pins.
@@ -197,7 +201,7 @@ public struct ShardMap: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "shard map")
         let version = try reader.byte()
-        guard (1...5).contains(version) else { throw CodingError("shard map (unknown version)") }
+        guard (1...6).contains(version) else { throw CodingError("shard map (unknown version)") }
         number = try reader.varint()
         clusterID = try reader.blob()
         groups = [:]
@@ -245,6 +249,7 @@ public struct ShardMap: Sendable, Equatable {
             guard let priority = MovePriority(rawValue: try reader.byte()) else { throw CodingError("shard map") }
             movePriority = priority
         }
+        if version >= 6 { notifications = NotificationFlags(rawValue: UInt32(clamping: try reader.varint())) }
         try reader.finish()
     }
 }

@@ -75,6 +75,9 @@ package final class RequestPipeline: Sendable {
         return waits?.tick() ?? []
     }
 
+    /// Removes the shards' expired keys on time for the next few seconds.
+    package func expirePromptly(in shards: [ShardID]) { expiryTimer.include(shards) }
+
     func newSubmission() -> Submission { Submission(start: host.nanoseconds) }
 
     /// Takes a request up to its proposal or read, which start with `submit`.

@@ -36,7 +36,10 @@ public final class GroupNode: Sendable {
             security: options.outgoing)
         let startupMap: ShardMap? = try await Self.checkCluster(options, controllers)
         let historySignal = HistorySignal()
-        let node = try Node(options, log: log) { GroupMachine(historySignal: historySignal) }
+        let (feedWakeups, wakeFeed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let feed = KeyspaceFeed { wakeFeed.yield() }
+        feed.flags = startupMap?.notifications ?? []
+        let node = try Node(options, log: log) { GroupMachine(historySignal: historySignal, feed: feed) }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
         let target = MoveTarget(node: node)
@@ -50,8 +53,12 @@ public final class GroupNode: Sendable {
         let watches = WatchHub(pipeline)
         forwarder = host.forwarder
         let (broker, waits) = (PubSubBroker(group), pipeline.waits)
+        let notifier = KeyspaceNotifier(group, broker, feed: feed) { controllers }
         @Sendable func adopt(_ map: ShardMap) {
+            // First, because CONFIG SET returns once the pipeline has the map.
+            feed.flags = map.notifications
             pipeline.adopt(map)
+            notifier.tick()
             source.hear(map)
             host.forwarder.adopt(map)
         }
@@ -69,13 +76,16 @@ public final class GroupNode: Sendable {
                 PeerService(node: node, moves: .init(source: source, target: target), verifier: source.comparer),
                 KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
-                AuthService(node: node, editor: nil), RelayService(backend: group, broker: broker, waits: waits),
+                AuthService(node: node, editor: nil),
+                RelayService(backend: group, broker: broker, notifier: notifier, waits: waits),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory)
             if let meters, let port = options.respPort {
-                redis = try await RedisService(group, pipeline, broker, memory: memory.clients, meters: meters) {
+                redis = try await RedisService(
+                    group, pipeline, broker, notifier, memory: memory.clients, meters: meters
+                ) {
                     try await status.status()
                 }.listen(on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
             } else {
@@ -91,7 +101,18 @@ public final class GroupNode: Sendable {
             Task {
                 while await Tick.wait(.seconds(1)) {
                     broker.tick()
+                    notifier.tick()
+                    if feed.flags.contains(.expired), let map = group.map {
+                        pipeline.expirePromptly(in: map.shardIDs.filter { map[$0].gid == options.gid })
+                    }
                     group.waitLinks.keepOnly(group.mappedNodes.union(pipeline.tick()))
+                }
+            },
+            Task {
+                for await _ in feedWakeups {
+                    let status = node.host?.status
+                    let items = feed.take(leading: status?.role == .leader ? status?.term : nil)
+                    await notifier.publish(items.map { $0.event })
                 }
             },
             Task { await PolicySync(node: node).run(controllers) },

@@ -42,6 +42,7 @@ import loss_checks  # noqa: F401
 import managed_host_checks  # noqa: F401
 import move_checks  # noqa: F401
 import move_control_checks  # noqa: F401
+import notification_checks  # noqa: F401
 import offline_checks  # noqa: F401
 import overload_checks  # noqa: F401
 import package_checks  # noqa: F401

@@ -44,6 +44,7 @@ EVERY_ENGINE = {
 # These modules and checks have concurrent clients. Their nodes run four event loops, whatever the machine.
 FOUR_LOOPS = {
     "forwarding_checks",
+    "notification_checks",
     "overload_checks",
     "redis_batching_checks",
     "redis_blocking_checks",

@@ -61,6 +61,22 @@ private final class MeteredRows: RowSource {
         return try? ClientCommand(spec, words, in: .keyspace, scripts: nil).plan(seed: 1)
     }
 
+    /// Every changed key has a keyspace event, and collecting them changes nothing else.
+    private func checkEvents(_ plan: CommandPlan, _ plain: Execution, _ label: Comment) throws {
+        guard plain.keys.contains(where: { $0.isChanged }) else { return }
+        let observed = try Transaction(plan.commands).execute(
+            on: rows.base, version: 2, isLogged: true, collectsEvents: true)
+        #expect(observed.cost == plain.cost && observed.outcome.answers == plain.outcome.answers, label)
+        // Redis has no event for deliveries, or for a consumer that does not exist.
+        let silent = ["xack", "xreadgroup", "xclaim", "xautoclaim", "xgroup|delconsumer"]
+        guard !silent.contains((plan.commands[0] as? TypedCommand)?.spec.name ?? "") else { return }
+        for key in observed.keys where key.isChanged {
+            let old = try rows.base.row(KeyRows.userKey(key.key)).map(KeyRecord.init(row:))
+            guard old?.value != key.record?.value || old?.end != key.record?.end else { continue }
+            #expect(observed.events?.contains { $0.key == key.key && $0.name != "new" } == true, label)
+        }
+    }
+
     /// Returns false if the command returns an error, or does not read the large key.
     private func check(_ plan: CommandPlan, _ label: Comment) throws -> Bool {
         var interruptions = 0
@@ -68,6 +84,7 @@ private final class MeteredRows: RowSource {
         let execution = try Transaction(plan.commands).execute(on: rows, version: 2, isLogged: true) {
             interruptions += 1
         }
+        try checkEvents(plan, execution, label)
         let read = rows.bytes
         let records = execution.keys.reduce(0) { $0 + ($1.isChanged ? $1.record?.value.count ?? 0 : 0) }
         let elements = execution.rows.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }

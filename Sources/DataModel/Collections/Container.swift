@@ -18,10 +18,13 @@ class Container {
     private(set) var prefix: [UInt8]
     var count: Int = 0
     var isChanged: Bool = false
+    /// Whether the key existed before the command.
+    var existed: Bool = false
 
     required init(_ key: [UInt8], _ record: KeyRecord?, in elements: ElementRows) throws {
         (self.key, self.elements, expiry, prefix) = (key, elements, record?.end, record?.elementPrefix ?? [])
         guard let record else { return }
+        existed = true
         var reader: ByteReader = ByteReader(record.value.dropFirst(8), place: "collection metadata")
         count = Int(clamping: try reader.varint())
         try decodeFields(from: &reader)
@@ -30,6 +33,8 @@ class Container {
     func decodeFields(from reader: inout ByteReader) throws {}
     func encodeFields(to writer: inout ByteWriter) {}
     func prepareToSave() throws {}
+    /// Whether the command has caused its keyspace event.
+    func reports(_ event: String) -> Bool { isChanged }
 
     var exists: Bool { count > 0 }
 

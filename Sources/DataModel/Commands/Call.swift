@@ -6,6 +6,7 @@ package final class Call: ArgumentReader {
     var rows: RowView
     var random: SeededRandom
     private var opened: [Container] = []
+    private var events: [(name: String, container: Container)]?
 
     init(_ command: TypedCommand, _ rows: consuming RowView) {
         self.command = command
@@ -36,8 +37,11 @@ package final class Call: ArgumentReader {
 
     /// Replaces a key of any type by an empty collection without an expiry.
     func replace<Value: Container>(_ key: [UInt8]) throws -> Value {
-        if try record(key) != nil { try rows.store(nil, at: key) }
-        return try open(key)
+        let existed = try record(key) != nil
+        if existed { try rows.store(nil, at: key) }
+        let value: Value = try open(key)
+        value.existed = existed
+        return value
     }
 
     func record(_ key: [UInt8]) throws -> KeyRecord? {
@@ -51,6 +55,26 @@ package final class Call: ArgumentReader {
             try container.prepareToSave()
             if !container.exists { container.elements.markEmpty(container.prefix) }
             try rows.store(container.record, at: container.key)
+        }
+        if rows.events != nil { notify() }
+    }
+
+    // MARK: - Keyspace events
+
+    /// Replaces the row's event, for a command whose events depend on its arguments.
+    func setEvents(_ list: @autoclosure () -> [(name: String, container: Container)]) {
+        if rows.events != nil { events = list() }
+    }
+
+    private func notify() {
+        for (name, container) in events ?? opened.map({ (spec.event, $0) }) {
+            let existed = exchange(&container.existed, with: container.exists)
+            guard existed || container.exists else { continue }
+            if !existed { rows.notify("new", .newKey, container.key) }
+            if !name.isEmpty, container.reports(name) {
+                rows.notify(name, type(of: container).type.eventClass, container.key)
+            }
+            if !container.exists { rows.notify("del", .generic, container.key) }
         }
     }
 
@@ -78,4 +102,17 @@ package final class Call: ArgumentReader {
 
     /// A key as its client knows it, for error messages.
     func name(ofKey key: [UInt8]) -> String { key.dropFirst(command.keyPrefixLength).excerpt }
+}
+
+extension ValueType {
+    fileprivate var eventClass: NotificationFlags {
+        switch self {
+        case .string: .string
+        case .hash: .hash
+        case .list: .list
+        case .set: .set
+        case .sortedSet: .sortedSet
+        case .stream: .stream
+        }
+    }
 }

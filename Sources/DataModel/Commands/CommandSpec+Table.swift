@@ -15,8 +15,17 @@ extension CommandSpec {
         .array(try $0.rows.liveKeys(prefix: $0.command.key).map { .key($0) })
     }
 
+    /// One key of a forwarded `FLUSHDB`. Unlike `DEL`, it causes no keyspace event.
+    package static let flushKey: CommandSpec = CommandSpec("flotilla.flush", 2, .v4, .remove, "Deletes a key.") {
+        call in
+        if try call.record(call.command.key) != nil { try call.rows.store(nil, at: call.command.key) }
+        return .ok
+    }
+
     private static let byName: [String: CommandSpec] = Dictionary(
-        uniqueKeysWithValues: (groups.flatMap { $0.commands } + CollectionPage.specs + [listKeys]).map { ($0.name, $0) }
+        uniqueKeysWithValues: (groups.flatMap { $0.commands } + CollectionPage.specs + [listKeys, flushKey]).map {
+            ($0.name, $0)
+        }
     )
 
     public static func named(_ name: String) -> CommandSpec? { byName[name] }

@@ -84,6 +84,8 @@ public final class CommandSpec: Sendable {
     public let summary: String
     public let traits: CommandTraits
     public let nameLength: Int
+    /// The keyspace event of each collection that the command changes: by default its name. Empty for none.
+    let event: String
     let timeout: Timeout?
     let newerOption: OptionCheck?
     /// Set for a pop whose elements are requeued if its reply cannot be written.
@@ -103,12 +105,13 @@ public final class CommandSpec: Sendable {
     package convenience init(
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, keys: Keys = .one,
         access: [CommandTraits]? = nil, timeout: Timeout? = nil, flags: [Flag] = [], adding extra: CommandTraits = [],
-        newerOption: OptionCheck? = nil, pops: PopSource? = nil, readsIf: ArgumentCheck? = nil, _ summary: String,
+        newerOption: OptionCheck? = nil, pops: PopSource? = nil, readsIf: ArgumentCheck? = nil, event: String? = nil,
+        _ summary: String,
         _ run: @escaping @Sendable (Call) throws -> Reply
     ) {
         self.init(
             name, arity, version, effect, keys, access, timeout, flags, extra, newerOption, summary, .run(run), pops,
-            readsIf)
+            readsIf, event)
     }
 
     /// Options may change the access, as `GET` does for `SET`. Authorization therefore checks the translation.
@@ -128,11 +131,12 @@ public final class CommandSpec: Sendable {
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, _ keys: Keys,
         _ access: [CommandTraits]?, _ timeout: Timeout?, _ flags: [Flag], _ extra: CommandTraits,
         _ newerOption: OptionCheck?, _ summary: String, _ handler: Handler?, _ pops: PopSource? = nil,
-        _ readsIf: ArgumentCheck? = nil
+        _ readsIf: ArgumentCheck? = nil, _ event: String? = nil
     ) {
         (self.name, self.arity, self.version, self.effect, self.keys) = (name, arity, version, effect, keys)
         (self.timeout, self.flags, self.newerOption) = (timeout, flags, newerOption)
         (self.summary, self.handler, self.pops, self.readsIf) = (summary, handler, pops, readsIf)
+        self.event = event ?? name.split(separator: "|").joined(separator: "-")
         nameLength = name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1
         let traits: CommandTraits =
             switch effect {

@@ -56,6 +56,8 @@ public struct RowView {
     var scriptTime: UInt64?
     let budget: RequestBudget
     private var elementRows: ElementRows?
+    /// `nil` unless keyspace notifications are enabled. That differs between replicas, so it must affect nothing else.
+    var events: [KeyspaceEvent]?
 
     init(_ source: any RowSource, version: UInt64, isBuffered: Bool, _ budget: RequestBudget) {
         (self.source, self.version, self.isBuffered, self.budget) = (source, version, isBuffered, budget)
@@ -139,6 +141,10 @@ public struct RowView {
         return keys[index].record
     }
 
+    mutating func notify(_ name: String, _ eventClass: NotificationFlags, _ key: [UInt8]) {
+        events?.append(KeyspaceEvent(name, eventClass, key: key))
+    }
+
     /// Replaces a record, or deletes the key.
     mutating func store(_ record: KeyRecord?, at key: [UInt8]) throws {
         let index: Int = try position(of: key)
@@ -147,11 +153,18 @@ public struct RowView {
     }
 
     /// Changes a record in place. `body` must leave it unchanged if it returns a failure.
-    mutating func update(_ key: [UInt8], _ body: (inout KeyRecord?) -> CommandResult) throws -> CommandResult {
+    mutating func update(_ key: [UInt8], event: String?, _ body: (inout KeyRecord?) -> CommandResult) throws
+        -> CommandResult
+    {
         let index: Int = try position(of: key)
         let oldBytes: Int = keys[index].record?.value.count ?? 0
+        let isNew = keys[index].record == nil
         let result: CommandResult = body(&keys[index].record)
-        if result.succeeded { markChanged(index) }
+        if result.succeeded {
+            markChanged(index)
+            if isNew { notify("new", .newKey, key) }
+            if let event { notify(event, .string, key) }
+        }
         budget.recordBytes += max(0, (keys[index].record?.value.count ?? 0) - oldBytes)
         return result
     }

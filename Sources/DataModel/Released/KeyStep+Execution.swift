@@ -6,33 +6,45 @@ extension KeyStep {
         case .read: return try GetString(key).execute(on: &rows)
         case .set(let value, let condition, let lifetime):
             let (now, expiryTime) = try (rows.now(), rows.expiryTime())
-            return try rows.update(key) { record in
+            let result = try rows.update(key, event: "set") { record in
                 guard condition.holds(of: record) else { return .done(false) }
                 guard value.count <= Limits.valueBytesMax else { return .refused(.tooLong) }
                 record = KeyRecord(value: value, end: lifetime.end(now: now, before: record?.end)).unlessOver(
                     at: expiryTime)
                 return .done(true)
             }
+            if rows.events != nil, result.succeeded, let expiry = lifetime.end(now: now, before: nil) {
+                rows.notify("expire", .generic, key)
+                if expiry <= expiryTime { rows.notify("expired", .expired, key) }
+            }
+            return result
         case .delete(let condition):
             guard let record = try rows.record(key), condition.holds(of: record) else { return .done(false) }
             try rows.store(nil, at: key)
+            rows.notify("del", .generic, key)
             return .done(true)
-        case .append(let suffix): return try rows.update(key) { overwrite(&$0, at: $0?.value.count ?? 0, with: suffix) }
+        case .append(let suffix):
+            return try rows.update(key, event: "append") { overwrite(&$0, at: $0?.value.count ?? 0, with: suffix) }
         case .overwrite(let offset, let bytes):
             guard !bytes.isEmpty else { return .length(try rows.record(key)?.value.count ?? 0) }
-            return try rows.update(key) { overwrite(&$0, at: offset, with: bytes) }
-        case .add(let amount): return try rows.update(key) { add(amount, to: &$0) }
+            return try rows.update(key, event: "setrange") { overwrite(&$0, at: offset, with: bytes) }
+        case .add(let amount): return try rows.update(key, event: "incrby") { add(amount, to: &$0) }
         case .addDecimal(let amount):
-            let result = try rows.update(key) { add(decimal: amount, to: &$0) }
+            let result = try rows.update(key, event: "incrbyfloat") { add(decimal: amount, to: &$0) }
             return result.succeeded ? try GetString(key).execute(on: &rows) : result
         case .limit(let lifetime, let condition): return .done(try expire(lifetime, if: condition, on: &rows))
         case .rename(let target, let replaces):
             let isCopied = try copyRecord(to: target, replaces: replaces, on: &rows)
             guard try rows.record(key) != nil else { return .refused(.noSuchKey) }
-            if isCopied { try rows.store(nil, at: key) }
+            if isCopied {
+                try rows.store(nil, at: key)
+                rows.notify("rename_from", .generic, key)
+                rows.notify("rename_to", .generic, target)
+            }
             return .done(key == target ? replaces : isCopied)
         case .copy(let target, let replaces):
             guard try copyRecord(to: target, replaces: replaces, on: &rows) else { return .done(false) }
+            rows.notify("copy_to", .generic, target)
             guard var record = try rows.record(target), let prefix = record.elementPrefix else { return .done(true) }
             record.value = try rows.elements.copyCollection(at: prefix).dropFirst() + Array(record.value.dropFirst(8))
             try rows.store(record, at: target)
@@ -76,6 +88,11 @@ extension KeyStep {
         let (now, expiryTime) = try (rows.now(), rows.expiryTime())
         let expiry = lifetime.end(now: now, before: record.end)
         guard condition.allows(expiry, after: record.end) else { return false }
+        if let expiry {
+            rows.notify(expiry <= expiryTime ? "del" : "expire", .generic, key)
+        } else if record.end != nil {
+            rows.notify("persist", .generic, key)
+        }
         record.end = expiry
         try rows.store(record.unlessOver(at: expiryTime), at: key)
         return true
@@ -85,14 +102,20 @@ extension KeyStep {
     private func copyRecord(to target: [UInt8], replaces: Bool, on rows: inout RowView) throws -> Bool {
         let (record, old) = (try rows.record(key), try rows.record(target))
         let copies = record != nil && key != target && (replaces || old == nil)
-        if copies { try rows.store(record, at: target) }
+        if copies {
+            try rows.store(record, at: target)
+            rows.notify("new", .newKey, target)
+        }
         rows.budget.recordBytes += (copies ? record : old)?.value.count ?? 0
         return copies
     }
 
     private func deleteRange(from: [UInt8], to: [UInt8], limit: Int, on rows: inout RowView) throws -> CommandResult {
         let pairs = try rows.scan(prefix: key, from: from, to: to, limit: limit)
-        for pair in pairs { try rows.store(nil, at: pair.key) }
+        for pair in pairs {
+            try rows.store(nil, at: pair.key)
+            rows.notify("del", .generic, pair.key)
+        }
         return .number(Int64(pairs.count))
     }
 }

@@ -30,7 +30,7 @@ public struct CollectionPage: Sendable, Equatable {
 
     static let specs: [CommandSpec] = [
         CommandSpec("flotilla.page", 4, .v3, .read, "Returns a page of a collection.", read),
-        CommandSpec("flotilla.load", -3, .v3, .add, "Adds items to a collection.", load),
+        CommandSpec("flotilla.load", -3, .v3, .add, event: "restore", "Adds items to a collection.", load),
     ]
 
     /// The command that reads a page. The first page has an empty cursor.

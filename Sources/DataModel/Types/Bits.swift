@@ -30,13 +30,15 @@ enum BitCommands {
         guard bits <= 8 * Limits.valueBytesMax else {
             throw ReplyError("ERR bit offset is out of range; a value has at most \(Limits.valueBytesMax) bytes")
         }
-        _ = try call.rows.update(key) { record in
+        let old = try call.rows.events == nil ? nil : call.rows.record(key)?.value
+        _ = try call.rows.update(key, event: nil) { record in
             var changed: KeyRecord = record.take() ?? KeyRecord(value: [])
             changed.value += repeatElement(0, count: max(0, (bits + 7) / 8 - changed.value.count))
             body(&changed.value)
             record = changed
             return .done(true)
         }
+        if call.rows.events != nil, try call.rows.record(key)?.value != old { call.rows.notify("setbit", .string, key) }
     }
 
     private static func setBit(_ call: Call) throws -> Reply {
@@ -129,7 +131,14 @@ enum BitCommands {
             case .xor, .not: for index in input.indices { result[index] ^= input[index] }
             }
         }
+        let existed = try call.rows.record(key) != nil
         try call.rows.store(length == 0 ? nil : KeyRecord(value: result), at: key)
+        if length > 0 {
+            if !existed { call.rows.notify("new", .newKey, key) }
+            call.rows.notify("set", .string, key)
+        } else if existed {
+            call.rows.notify("del", .generic, key)
+        }
         return .integer(length)
     }
 

@@ -9,11 +9,11 @@ final class HashValue: MemberTable {
 enum HashCommands {
     static let all: [CommandSpec] = [
         CommandSpec("hset", -4, .v3, .add, "Sets fields of a hash.", set),
-        CommandSpec("hmset", -4, .v3, .add, "Sets fields of a hash.") { call in
+        CommandSpec("hmset", -4, .v3, .add, event: "hset", "Sets fields of a hash.") { call in
             _ = try set(call)
             return .ok
         },
-        CommandSpec("hsetnx", 4, .v3, .add, "Sets a field that does not exist.") { call in
+        CommandSpec("hsetnx", 4, .v3, .add, event: "hset", "Sets a field that does not exist.") { call in
             let hash: HashValue = try call.open()
             return .flag(try hash.update(try call.next()) { try $0 ?? call.next() } == nil)
         },

@@ -48,6 +48,7 @@ enum SetCommands {
         guard source.key != target.key else { return .flag(try source.payload(of: member) != nil) }
         guard try source.remove(member) else { return .integer(0) }
         try target.insert(member)
+        call.setEvents([("srem", source), ("sadd", target)])
         return .integer(1)
     }
 

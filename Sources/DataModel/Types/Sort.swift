@@ -5,7 +5,7 @@ enum SortCommands {
     static let all: [CommandSpec] = [
         CommandSpec(
             "sort", -2, .v3, .store, keys: .custom(keys), adding: .returnsValues,
-            "Sorts a list, a set or a sorted set.",
+            event: "sortstore", "Sorts a list, a set or a sorted set.",
             sort),
         CommandSpec("sort_ro", -2, .v3, .read, "The read-only form of SORT.", sort),
     ]

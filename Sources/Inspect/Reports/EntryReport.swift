@@ -196,6 +196,7 @@ public struct EntryReport: Encodable, Sendable {
             (action, detail) = ("unpin", "shards \(shards.map(\.description).joined(separator: ", "))")
         case .storeHosts(let record, _, _): (action, detail) = ("storeHosts", "revision \(record.revision)")
         case .setMovePriority(let priority): (action, detail) = ("setMovePriority", priority.name)
+        case .setNotifications(let flags): (action, detail) = ("setNotifications", flags.description)
         case .weigh(let weights):
             let parts = weights.sorted { $0.key < $1.key }.map { "group \($0)=\($1)" }
             (action, detail) = ("weigh", parts.joined(separator: ", "))

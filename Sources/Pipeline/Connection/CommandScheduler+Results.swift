@@ -48,7 +48,8 @@ extension CommandScheduler {
         guard !isEnding, presence != .probing, presence != .closed, conversation.subscriptions.topics.contains(topic)
         else { return true }
         conversation.login.update(pipeline.host.authorizer)
-        guard conversation.login.rights?.canRead(publication.channel) == true else { return false }
+        guard let rights = conversation.login.rights else { return false }
+        guard rights.canRead(publication.key ?? publication.channel) else { return topic.isAllowed(by: rights) }
         publication.message(for: topic).encode(to: &pushes.encoded, version: conversation.version)
         return true
     }

@@ -38,6 +38,7 @@ package final class Gateway: Sendable {
     private let locator: ControllerLocator
     private let maps: MapFollower
     private let broker: PubSubBroker
+    private let notifier: KeyspaceNotifier
     private let listener: GRPCListener
     private let redis: RedisListener?
     private let background: Mutex<Task<Void, Never>?> = Mutex(nil)
@@ -55,20 +56,25 @@ package final class Gateway: Sendable {
             host, group: nil, gateway: state, routes: state.routes, forwardsByDefault: true, work: state.work)
         watches = WatchHub(pipeline)
         (locator, broker) = (ControllerLocator(state), PubSubBroker(state))
+        notifier = KeyspaceNotifier(state, broker, feed: nil) {
+            ControllerLink(state.cluster?.controllers ?? [], learned: [], security: options.outgoing)
+        }
         maps = MapFollower(state: state, locator: locator, pipeline: pipeline, forwarder: host.forwarder)
         listener = try await GRPCListener(
             endpoint, tls: options.tls, access: state.access,
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
                 GatewayService(state: state, locator: locator),
-                RelayService(backend: state, broker: broker, waits: pipeline.waits),
+                RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
             isReady: { await state.readinessProblems(replicas).isEmpty })
         guard let port = options.respPort else {
             redis = nil
             return
         }
-        let service = RedisService(state, pipeline, broker, memory: memory.clients, meters: meters) { state.status }
+        let service = RedisService(state, pipeline, broker, notifier, memory: memory.clients, meters: meters) {
+            state.status
+        }
         do {
             redis = try await service.listen(
                 on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
@@ -89,6 +95,7 @@ package final class Gateway: Sendable {
             if losesTrust || changesRouting { redis?.closeConnections() }
             guard background == nil, !cluster.id.isEmpty, !state.work.isStopping else { return }
             maps.loadStoredMap()
+            notifier.tick()
             background = Task { await run() }
         }
     }
@@ -114,6 +121,7 @@ package final class Gateway: Sendable {
             tasks.addTask { await PolicyFollower(self.state, self.locator).run() }
             while await Tick.wait(.seconds(1)) {
                 broker.tick()
+                notifier.tick()
                 state.waitLinks.keepOnly(state.mappedNodes.union(pipeline.tick()))
             }
         }

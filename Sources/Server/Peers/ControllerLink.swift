@@ -92,6 +92,14 @@ final class ControllerLink: Sendable {
         return (HeldMap(response.config).map, !response.unverified, response.controllers)
     }
 
+    /// Returns the number of a shard map that has the setting.
+    func setNotifications(_ flags: NotificationFlags) async throws -> UInt64 {
+        var request = Flotilla_V1_SetNotificationsRequest()
+        request.requestID = Data((0..<16).map { _ in UInt8.random(in: .min ... .max) })
+        request.flags = flags.rawValue
+        return try await call { [request] in try await $0.setNotifications(request, options: $1) }.config.number
+    }
+
     func report(
         gid: GroupID, _ addresses: [String], membershipIndex: UInt64, identity: [UInt8]
     ) async throws {

@@ -101,6 +101,13 @@ final class RelayLinks: Sendable {
         }
     }
 
+    /// Returns when the peer follows the map's notification setting, or has failed to.
+    func syncNotifications(mapNumber: UInt64, at peer: String) async {
+        var request = Flotilla_V1_SyncNotificationsRequest()
+        (request.clusterID, request.mapNumber) = (Data(clusterID()), mapNumber)
+        _ = try? await client(peer)?.syncNotifications(request, options: .flotilla(timeout: Self.timeout * 2))
+    }
+
     /// An unreachable node counts as having no subscribers.
     func countSubscribers(_ query: SubscriberQuery, at peer: String) async -> [[UInt8]: Int] {
         var request: Flotilla_V1_CountSubscribersRequest = Flotilla_V1_CountSubscribersRequest()

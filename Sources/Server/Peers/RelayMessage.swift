@@ -1,6 +1,7 @@
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FoundationEssentials
+internal import Keyspace
 internal import Wire
 
 /// A transient message between group nodes. relay.proto describes each kind.
@@ -8,6 +9,8 @@ enum RelayMessage: Sendable {
     case publish(Publication, sequence: UInt64)
     case listen
     case blocking(WaitMessage)
+    case notify(KeyspaceEvent)
+    case listenToKeyspace(NotificationFlags)
 
     /// An upper bound on the encoded size.
     var bytes: Int {
@@ -15,7 +18,8 @@ enum RelayMessage: Sendable {
         case .publish(let publication, _): publication.channel.count + publication.payload.count + 64
         case .blocking(.wait(let client, _)): client.keys.reduce(64 + (client.queue?.count ?? 0)) { $0 + $1.count + 4 }
         case .blocking(.wake(let ids, let key, _)): 8 * ids.count + key.count + 64
-        case .listen, .blocking(.cancelWait): 64
+        case .notify(let event): event.bytes
+        case .listen, .listenToKeyspace, .blocking(.cancelWait): 64
         }
     }
 
@@ -26,6 +30,9 @@ enum RelayMessage: Sendable {
                 Publication(channel: sent.channel.array, payload: sent.payload.array, isSharded: sent.sharded),
                 sequence: sent.sequence)
         case .listen?: self = .listen
+        case .notify(let sent)?:
+            self = .notify(KeyspaceEvent(sent.event, NotificationFlags(rawValue: sent.flags), key: sent.key.array))
+        case .listenToKeyspace(let bits)?: self = .listenToKeyspace(NotificationFlags(rawValue: bits))
         case .wait(let sent)?:
             let client = BlockedClient(
                 id: sent.id, keys: sent.keys.map { $0.array }, queue: sent.hasQueue ? sent.queue.array : nil)
@@ -46,6 +53,11 @@ enum RelayMessage: Sendable {
             wire.publish.payload = Data(publication.payload)
             wire.publish.sharded = publication.isSharded
         case .listen: wire.listen = true
+        case .notify(let event):
+            wire.notify.key = Data(event.key)
+            wire.notify.event = event.name
+            wire.notify.flags = event.flags.rawValue
+        case .listenToKeyspace(let flags): wire.listenToKeyspace = flags.rawValue
         case .blocking(.wait(let client, let waited)):
             wire.wait.id = client.id
             wire.wait.keys = client.keys.map { Data($0) }

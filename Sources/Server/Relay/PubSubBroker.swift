@@ -30,7 +30,7 @@ final class PubSubBroker: Sendable {
         links = RelayLinks(from: backend.options.address, security: backend.options.outgoing) { backend.clusterID }
     }
 
-    private var peers: Set<String> {
+    var peers: Set<String> {
         backend.relayPeers.union(guests.withLock { Array($0.keys) }).subtracting([backend.options.address])
     }
 
@@ -83,7 +83,8 @@ final class PubSubBroker: Sendable {
         return isNew ? deliver(publication) : 0
     }
 
-    private func deliver(_ publication: Publication) -> Int {
+    /// Returns the number of receivers on this node.
+    func deliver(_ publication: Publication) -> Int {
         var topics: [Topic] = [Topic(publication.isSharded ? .shardChannel : .channel, publication.channel)]
         if !publication.isSharded {
             // Matching may be slow, and the event loop takes this lock.

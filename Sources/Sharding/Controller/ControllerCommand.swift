@@ -35,6 +35,8 @@ public enum ControllerCommand: Sendable, Equatable {
     case changeAuth(AuthChange)
     /// Since cluster version 4.
     case setMovePriority(MovePriority)
+    /// Since cluster version 4.
+    case setNotifications(NotificationFlags)
     /// Replaces the host registry, and joins and removes groups in the same step. Since cluster version 4.
     case storeHosts(HostsRecord, joining: [GroupID: [String]], leaving: [GroupID])
 
@@ -110,6 +112,9 @@ public enum ControllerCommand: Sendable, Equatable {
         case .setMovePriority(let priority):
             writer.byte(20)
             writer.byte(priority.rawValue)
+        case .setNotifications(let flags):
+            writer.byte(22)
+            writer.varint(UInt64(flags.rawValue))
         case .storeHosts(let record, let joining, let leaving):
             writer.byte(21)
             writer.varint(record.revision)
@@ -197,6 +202,7 @@ public enum ControllerCommand: Sendable, Equatable {
             var leaving: [GroupID] = []
             for _ in 0..<(try reader.count()) { leaving.append(GroupID(try reader.varint())) }
             command = .storeHosts(record, joining: joining, leaving: leaving)
+        case 22: command = .setNotifications(NotificationFlags(rawValue: UInt32(clamping: try reader.varint())))
         default: throw CodingError("controller command")
         }
         try reader.finish()

@@ -132,6 +132,9 @@ public struct ControllerMachine: StateMachine {
         case .setMovePriority:
             guard try !ClusterVersion(in: context).supports(.movePriority) else { return nil }
             return .refused(ControllerRefusal(.precondition, "a migration priority needs cluster version 4"))
+        case .setNotifications:
+            guard try !ClusterVersion(in: context).supports(.keyspaceNotifications) else { return nil }
+            return .refused(ControllerRefusal(.precondition, "keyspace notifications need cluster version 4"))
         case .storeHosts:
             guard try !ClusterVersion(in: context).supports(.managedHosts) else { return nil }
             return .refused(ControllerRefusal(.precondition, "managed hosts need cluster version 4"))
@@ -254,6 +257,7 @@ public struct ControllerMachine: StateMachine {
         case .unpin(let shards): try next.map.unpin(shards, isHeld: isHeld)
         case .weigh(let weights): try next.map.weigh(weights, isHeld: isHeld)
         case .setMovePriority(let priority): next.map.movePriority = priority
+        case .setNotifications(let flags): next.map.notifications = flags
         case .storeHosts(_, let joining, let leaving):
             if !joining.isEmpty { try next.map.join(joining, isHeld: isHeld) }
             if !leaving.isEmpty { try next.map.leave(leaving, isHeld: isHeld, waiting: next.hold?.waiting ?? [:]) }

@@ -55,7 +55,9 @@ extension GroupMachine {
         if version.supports(.timeBounds) {
             transaction = (timeBounds ?? TimeBounds(exactly: groupTime(in: context))).adjust(transaction, at: place.now)
         }
-        switch try AppliedRows.execute(transaction, rules: version, at: place, context) {
+        switch try AppliedRows.execute(
+            transaction, rules: version, collectsEvents: !notifications.flags.isEmpty, at: place, context)
+        {
         case .failure(let refusal): return .failure(refusal)
         case .success(let execution):
             if let refusal = expansion.charge(execution, of: logged) { return .failure(refusal) }
@@ -67,6 +69,7 @@ extension GroupMachine {
                 try recordPadding(of: transaction, execution.keys, at: place, &context)
                 for key in execution.keys { try store(key, at: place, &context) }
                 try storeElements(execution.rows, at: place, &context)
+                notifications.add(execution)
             }
             return .success(outcome)
         }
@@ -112,11 +115,14 @@ final class AppliedRows: RowSource {
     /// The copy of `context` must be released before the next write, which would otherwise copy the write batch.
     @inline(never)
     static func execute(
-        _ transaction: Transaction, rules: ClusterVersion, at place: GroupMachine.Place, _ context: ApplyContext
+        _ transaction: Transaction, rules: ClusterVersion, collectsEvents: Bool, at place: GroupMachine.Place,
+        _ context: ApplyContext
     )
         throws(EngineError) -> Result<Execution, KeyRefusal>
     {
-        try transaction.result(on: AppliedRows(place, context), version: place.version, isLogged: true, rules: rules)
+        try transaction.result(
+            on: AppliedRows(place, context), version: place.version, isLogged: true, rules: rules,
+            collectsEvents: collectsEvents)
     }
 
     @inline(never)
@@ -142,13 +148,15 @@ extension Transaction {
     /// Separates deterministic refusals from storage errors.
     func result(
         on source: any RowSource, version: UInt64, isLogged: Bool, rules: ClusterVersion = .newest,
-        interruption: RequestBudget.Interruption? = nil
+        interruption: RequestBudget.Interruption? = nil, collectsEvents: Bool = false
     ) throws(EngineError) -> Result<
         Execution, KeyRefusal
     > {
         do {
             return .success(
-                try execute(on: source, version: version, isLogged: isLogged, rules: rules, interruption: interruption))
+                try execute(
+                    on: source, version: version, isLogged: isLogged, rules: rules, interruption: interruption,
+                    collectsEvents: collectsEvents))
         } catch let error as EngineError {
             throw error
         } catch let refusal as CommandRefusal {

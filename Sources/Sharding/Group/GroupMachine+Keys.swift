@@ -55,6 +55,7 @@ extension GroupMachine {
     ) throws(EngineError) -> Result<KeyReply, KeyRefusal> {
         if let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
         let (shard, family) = (place.shard, place.family)
+        let isNew = try notifications.flags.contains(.newKey) ? !isLive(Array(key), at: place, context) : false
         // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
         if try mayEnd(shard, family, in: context) ? true : mayHoldCollections(shard, family, in: context) {
             let key = Array(key)
@@ -62,6 +63,7 @@ extension GroupMachine {
             let before = stored.flatMap(KeyRows.end(ofRecord:))
             if let before, before <= place.now {
                 try recordChange(.expire, of: key, in: shard, at: place.index, &context)
+                notifications.add("expired", .expired, key)
             }
             try discardElements(of: stored, shard, family, at: place.index, &context)
             try setEnd(of: key, nil, after: before, of: shard, in: family, at: place.index, &context)
@@ -74,7 +76,14 @@ extension GroupMachine {
                 $0.bytes.append(contentsOf: value)
             }, at: place.index, in: &context)
         try recordChange(.put, of: key, value: value, in: shard, at: place.index, &context)
+        if isNew { notifications.add("new", .newKey, key) }
+        notifications.add("set", .string, key)
         return .success(.put)
+    }
+
+    private func isLive(_ key: [UInt8], at place: Place, _ context: ApplyContext) throws(EngineError) -> Bool {
+        try context.get(place.family, KeyRows.userKey(key)).map { KeyRows.end(ofRecord: $0) ?? .max > place.now }
+            ?? false
     }
 
     mutating func put(
@@ -212,6 +221,7 @@ extension GroupMachine {
             let userKey = Array(key.dropFirst())
             try setKey(userKey, nil, of: shard, in: family, at: index, &context)
             try recordChange(.expire, of: userKey, in: shard, at: index, &context)
+            notifications.add("expired", .expired, userKey)
         }
     }
 }

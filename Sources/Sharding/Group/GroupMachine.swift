@@ -63,6 +63,7 @@ public struct GroupMachine: StateMachine {
     /// The latest version of each history that this write batch has changed.
     var changedHistories: [ShardID: UInt64] = [:]
     package private(set) var historySignal: HistorySignal?
+    package var notifications: KeyspaceCollector = KeyspaceCollector(nil)
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
     /// If not `nil`, collects the expiries that each entry shortened. The simulator needs them, and no reply has them.
@@ -73,11 +74,13 @@ public struct GroupMachine: StateMachine {
 
     public init() {}
 
-    package init(historySignal: HistorySignal?) { self.historySignal = historySignal }
+    package init(historySignal: HistorySignal?, feed: (any KeyspaceEventSink)? = nil) {
+        (self.historySignal, notifications) = (historySignal, KeyspaceCollector(feed))
+    }
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
         let (plant, trims) = (plant, trims)
-        self = GroupMachine(historySignal: historySignal)
+        self = GroupMachine(historySignal: historySignal, feed: notifications.feed)
         self.plant = plant
         self.trims = trims
         version = try ClusterVersion(in: context)
@@ -99,6 +102,7 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func apply(_ entry: Entry, in context: inout ApplyContext) throws(EngineError) -> GroupReply {
+        notifications.begin(index: entry.index, term: entry.term)
         timeBounds = version.supports(.timeBounds) ? TimeBounds(prefixOf: entry.payload) : nil
         isVersioned = entry.payload.first == GroupCommand.versioned || timeBounds != nil
         if let put = PlainPut(encoded: entry.payload) {
@@ -185,6 +189,7 @@ public struct GroupMachine: StateMachine {
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {
         deletions.flush(in: &context)
         expansion.flush(in: &context)
+        notifications.flush()
         if !changedHistories.isEmpty {
             historySignal?.send(changedHistories)
             changedHistories.removeAll(keepingCapacity: true)

@@ -10,6 +10,8 @@ struct GroupKnowledge {
     /// Every entry that some replica has applied: the committed log behind the bootstrap record, without a hole.
     var committed: [Committed] = []
     var commitMax: LogIndex = 0
+    /// The entries whose keyspace events were published.
+    var notified: Set<LogIndex> = []
 
     struct Committed {
         var entry: Entry

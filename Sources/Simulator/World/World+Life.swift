@@ -134,6 +134,7 @@ extension World {
             var machine = GroupMachine(historySignal: HistorySignal())
             machine.plant = options.plant?.inGroup
             startExpiry(&machine, on: node)
+            startNotifications(&machine)
             shell = try SimulatedReplica(
                 gid: group.gid, engine: engine, machine: machine, id: id, incarnation: incarnation,
                 configuration: knobs.driver, seed: seed, now: now,

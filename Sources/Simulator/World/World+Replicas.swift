@@ -104,6 +104,7 @@ extension World {
         let written = try shell.write()
         try noteApplied(written.applied, node)
         try checkVersion(node)
+        try checkNotifications(on: node)
         for completion in written.completions { try completed(divergingResults(completion, on: node), node) }
         for answer in written.answers { try answered(answer.token, answer.reply, node) }
         for token in written.abandoned { try outcomeUnknown(token, node) }

@@ -9,7 +9,9 @@ enum ListCommands {
             CommandSpec("\(side)push", -3, .v3, .add, "Adds elements at the \(end) of a list.") {
                 try push($0, left: left, creates: true)
             },
-            CommandSpec("\(side)pushx", -3, .v3, .add, "Adds elements at the \(end) of an existing list.") {
+            CommandSpec(
+                "\(side)pushx", -3, .v3, .add, event: "\(side)push", "Adds elements at the \(end) of an existing list."
+            ) {
                 try push($0, left: left, creates: false)
             },
             CommandSpec(
@@ -20,7 +22,7 @@ enum ListCommands {
             CommandSpec(
                 "b\(side)pop", -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last,
                 pops: left ? .head : .tail,
-                "Waits for an element and pops it from the \(end)."
+                event: "\(side)pop", "Waits for an element and pops it from the \(end)."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
                 try call.skipTimeout()
@@ -96,6 +98,7 @@ enum ListCommands {
         if call.spec.mayBlock { try call.skipTimeout() }
         let (keys, left, count): ([[UInt8]], Bool, Int) = try call.multiPop("LEFT", or: "RIGHT")
         guard let list: ListValue = try call.firstExisting(keys) else { return .nullArray }
+        call.setEvents([(left ? "lpop" : "rpop", list)])
         return .array([.key(list.key), .strings(try list.pop(count, left: left))])
     }
 
@@ -110,6 +113,7 @@ enum ListCommands {
         let target: ListValue = if keys[0] == keys[1] { source } else { try call.open(keys[1]) }
         let element: [UInt8] = try source.pop(1, left: fromLeft)[0]
         try target.push(element, left: toLeft)
+        call.setEvents([(toLeft ? "lpush" : "rpush", target), (fromLeft ? "lpop" : "rpop", source)])
         return .bytes(element)
     }
 

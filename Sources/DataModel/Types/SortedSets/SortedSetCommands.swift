@@ -46,7 +46,7 @@ enum SortedSetCommands {
             },
             CommandSpec(
                 "b" + name, -3, .v3, .pop, keys: .range(first: 0, last: -2), timeout: .last, pops: .sortedSet,
-                "Waits for a member and pops the \(end) one."
+                event: name, "Waits for a member and pops the \(end) one."
             ) { call in
                 let keys: [[UInt8]] = try call.take(call.remaining - 1)
                 try call.skipTimeout()
@@ -60,6 +60,7 @@ enum SortedSetCommands {
         if call.spec.mayBlock { try call.skipTimeout() }
         let (keys, lowest, count): ([[UInt8]], Bool, Int) = try call.multiPop("MIN", or: "MAX")
         guard let set: SortedSetValue = try call.firstExisting(keys) else { return .nullArray }
+        call.setEvents([(lowest ? "zpopmin" : "zpopmax", set)])
         return .array([.key(set.key), .array(try set.pop(count, lowest: lowest).map { .array($0.replies) })])
     }
 
@@ -122,6 +123,7 @@ enum SortedSetCommands {
         var given: [(Double, [UInt8])] = []
         while call.remaining > 0 { given.append((try call.double(), try call.next())) }
         let set: SortedSetValue = try call.open(key)
+        if options.increments { call.setEvents([("zincr", set)]) }
         var (counted, last): (Int, Double?) = (0, nil)
         for (score, member) in given {
             let (old, new): (Double?, Double?) = try set.updateScore(of: member) { old in

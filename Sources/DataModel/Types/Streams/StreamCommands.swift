@@ -96,7 +96,7 @@ enum StreamCommands {
         }
         try stream.insert(id, fields)
         stream.entriesAdded = stream.entriesAdded.addingClamped(1)
-        _ = try options.trim(stream)
+        if try options.trim(stream) > 0 { call.setEvents([("xadd", stream), ("xtrim", stream)]) }
         return id.reply
     }
 

@@ -123,12 +123,16 @@ final class StreamGroup {
 
     /// Creates a consumer, or updates the time at which it was last seen.
     func touch(_ name: [UInt8], at now: UInt64) throws {
-        changedConsumers[name] = Consumer(name: name, seenAt: now, pending: try consumer(name)?.pending ?? 0)
+        let old = try consumer(name)
+        if old == nil { stream.hasChangedConsumers = true }
+        changedConsumers[name] = Consumer(name: name, seenAt: now, pending: old?.pending ?? 0)
     }
 
     /// Returns the number of its pending entries, which are removed too.
     func removeConsumer(_ name: [UInt8]) throws -> Int {
-        let owned: [Pending] = try pending(limit: try consumer(name)?.pending ?? 0) { $0.consumer == name }
+        let old = try consumer(name)
+        if old != nil { stream.hasChangedConsumers = true }
+        let owned: [Pending] = try pending(limit: old?.pending ?? 0) { $0.consumer == name }
         for entry in owned { try setPending(entry.id, nil) }
         changedConsumers[name] = nil
         try stream.setRow(key(Self.consumerKind, digest(name)), nil)

@@ -35,17 +35,20 @@ enum StreamGroupCommands {
         },
         CommandSpec(
             "xreadgroup", -7, .v3, .pop, keys: StreamRead.keys, timeout: .blockOption,
-            "Delivers entries to a consumer.",
+            event: "xgroup-createconsumer", "Delivers entries to a consumer.",
             read),
-        CommandSpec("xack", -4, .v3, .remove, "Acknowledges delivered entries.") { call in
+        CommandSpec("xack", -4, .v3, .remove, event: "", "Acknowledges delivered entries.") { call in
             let stream: StreamValue = try call.open()
             guard let group = try StreamGroup.find(try call.next(), in: stream) else { return .integer(0) }
             let count: Int = try call.rest().map { try StreamID($0) }.count { try group.setPending($0, nil) }
             if count > 0 { try group.save() }
             return .integer(count)
         },
-        CommandSpec("xclaim", -6, .v3, .pop, "Transfers pending entries to a consumer.", claim),
-        CommandSpec("xautoclaim", -6, .v3, .pop, "Transfers idle pending entries to a consumer.", autoClaim),
+        CommandSpec(
+            "xclaim", -6, .v3, .pop, event: "xgroup-createconsumer", "Transfers pending entries to a consumer.", claim),
+        CommandSpec(
+            "xautoclaim", -6, .v3, .pop, event: "xgroup-createconsumer",
+            "Transfers idle pending entries to a consumer.", autoClaim),
     ]
 
     private static let needsKey: ReplyError = ReplyError(

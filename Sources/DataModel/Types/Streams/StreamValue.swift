@@ -15,6 +15,13 @@ final class StreamValue: Container {
 
     override var exists: Bool { !prefix.isEmpty }
 
+    /// The command has created or deleted a consumer.
+    var hasChangedConsumers: Bool = false
+
+    override func reports(_ event: String) -> Bool {
+        isChanged && (hasChangedConsumers || !event.hasSuffix("consumer"))
+    }
+
     override func decodeFields(from reader: inout ByteReader) throws {
         (first, last, maxDeleted) = (
             try StreamID(from: &reader), try StreamID(from: &reader), try StreamID(from: &reader)

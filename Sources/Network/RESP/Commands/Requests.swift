@@ -1,5 +1,5 @@
 internal import FlotillaDataModel
-internal import Keyspace
+public import Keyspace
 
 /// What only the node knows, or has to look through its shards for.
 public enum NodeQuestion: Sendable, Equatable {
@@ -8,6 +8,7 @@ public enum NodeQuestion: Sendable, Equatable {
     /// How many others have what was acknowledged.
     case replicas
     case configuration([String])
+    case setNotifications(NotificationFlags)
     case size
     case randomKey
     case keys(pattern: [UInt8])
@@ -28,7 +29,8 @@ public enum NodeQuestion: Sendable, Equatable {
     var goesThroughKeys: Bool {
         switch self {
         case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
-        case .time, .role, .info, .replicas, .configuration, .cluster, .clients, .slowLog, .newSession, .publish,
+        case .time, .role, .info, .replicas, .configuration, .setNotifications, .cluster, .clients, .slowLog,
+            .newSession, .publish,
             .checkScript,
             .subscribers:
             false

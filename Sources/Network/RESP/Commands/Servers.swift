@@ -19,15 +19,13 @@ extension Command {
             else { throw ReplyError("ERR timeout is negative") }
             return .ask(.replicas)
         },
-        server("config", -2, .authenticated, "Reads configuration settings.").with([
+        server("config", -2, .authenticated, "Reads and changes configuration settings.").with([
             server("config|get", -3, .authenticated, "The settings that match patterns.") { words in
                 var patterns: [String] = []
                 while words.remaining > 0 { patterns.append(try words.pattern().lowercasedText) }
                 return .ask(.configuration(patterns))
             },
-            server("config|set", -4, .admin, "Nodes are configured on their command line.") { _ in
-                throw ReplyError("ERR CONFIG SET is not known here; nodes are configured on their command line")
-            },
+            server("config|set", -4, .admin, "Sets notify-keyspace-events for the whole cluster.", make: configure),
         ]),
         server("slowlog", -2, .authenticated, "Manages the slow log.").with([
             // The slow log holds other users' keys and values.
@@ -65,6 +63,20 @@ extension Command {
         Command(
             name, arity, permission, flags, group: name.hasPrefix("cluster") ? "cluster" : "server", summary, make: make
         )
+    }
+
+    private static func configure(_ words: ClientCommand) throws -> Request {
+        let name = NotificationFlags.settingName
+        guard words.remaining % 2 == 0 else { throw ReplyError.syntax }
+        guard words.remaining == 2, try words.next().lowercasedText == name else {
+            throw ReplyError("ERR CONFIG SET supports only \(name); use command-line flags for other settings")
+        }
+        guard let flags = NotificationFlags(letters: try words.next()) else {
+            throw ReplyError(
+                "ERR CONFIG SET failed (possibly related to argument '\(name)') - "
+                    + "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+        }
+        return .ask(.setNotifications(flags))
     }
 
     private static func flush(_ words: ClientCommand) throws -> Request {

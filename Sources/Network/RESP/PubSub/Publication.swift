@@ -1,13 +1,32 @@
 package import FlotillaAuth
+internal import FlotillaDataModel
+package import Keyspace
 
 /// A message for the subscribers of a channel. Channels are shared by all databases.
 public struct Publication: Sendable, Equatable {
     public let channel: [UInt8]
     public let payload: [UInt8]
     public let isSharded: Bool
+    /// The stored key of a keyspace notification. Only subscribers that may read it get the message.
+    package private(set) var key: [UInt8]?
 
     public init(channel: [UInt8], payload: [UInt8], isSharded: Bool) {
         (self.channel, self.payload, self.isSharded) = (channel, payload, isSharded)
+    }
+
+    /// The messages for an event. In standalone mode, a key outside the databases has none.
+    package static func notifications(of event: KeyspaceEvent, isStandalone: Bool) -> [Publication] {
+        let database = isStandalone ? RedisDatabase.standalone.first { event.key.starts(with: $0.prefix) } : .keyspace
+        guard let database else { return [] }
+        let (key, name) = (database.clientKey(event.key), Array(event.name.utf8))
+        func message(_ kind: String, _ subject: [UInt8], _ payload: [UInt8]) -> [Publication] {
+            let channel = Array("__\(kind)@\(database.number)__:".utf8) + subject
+            var publication = Publication(channel: channel, payload: payload, isSharded: false)
+            publication.key = event.key
+            return [publication]
+        }
+        return (event.flags.contains(.keyspace) ? message("keyspace", key, name) : [])
+            + (event.flags.contains(.keyevent) ? message("keyevent", name, key) : [])
     }
 
     static let denied: RESPValue = .error(
@@ -36,6 +55,13 @@ public struct Topic: Sendable, Hashable {
     public let name: [UInt8]
 
     public init(_ kind: Kind, _ name: [UInt8]) { (self.kind, self.name) = (kind, name) }
+
+    /// Any user may subscribe to it, because each message is checked at delivery. The prefix covers `__key*__:*`.
+    private var isForNotifications: Bool { kind != .shardChannel && name.starts(with: "__key".utf8) }
+
+    package func isAllowed(by rights: Rights) -> Bool {
+        isForNotifications || rights.canRead(kind == .pattern ? Glob(name).prefix : name)
+    }
 }
 
 /// A `PUBSUB` subcommand.

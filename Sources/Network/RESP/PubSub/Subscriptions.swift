@@ -1,5 +1,4 @@
 internal import FlotillaAuth
-internal import FlotillaDataModel
 
 /// The subscriptions of one connection.
 package struct Subscriptions: Sendable {
@@ -20,7 +19,7 @@ package struct Subscriptions: Sendable {
     package var isEmpty: Bool { topics.isEmpty }
 
     mutating func subscribe(_ kind: Topic.Kind, _ names: [[UInt8]], rights: Rights?) -> RESPValue {
-        guard let rights, names.allSatisfy({ rights.canRead(kind == .pattern ? Glob($0).prefix : $0) }) else {
+        guard let rights, names.allSatisfy({ Topic(kind, $0).isAllowed(by: rights) }) else {
             return Publication.denied
         }
         guard topics.count + names.count(where: { !topics.contains(Topic(kind, $0)) }) <= Self.countMax else {

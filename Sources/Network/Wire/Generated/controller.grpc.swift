@@ -165,6 +165,19 @@ public enum Flotilla_V1_Controller: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "SetNotifications" metadata.
+        public enum SetNotifications: Sendable {
+            /// Request type for "SetNotifications".
+            public typealias Input = Flotilla_V1_SetNotificationsRequest
+            /// Response type for "SetNotifications".
+            public typealias Output = Flotilla_V1_ConfigResponse
+            /// Descriptor for "SetNotifications".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Controller"),
+                method: "SetNotifications",
+                type: .unary
+            )
+        }
         /// Namespace for "Hold" metadata.
         public enum Hold: Sendable {
             /// Request type for "Hold".
@@ -217,6 +230,7 @@ public enum Flotilla_V1_Controller: Sendable {
             Unpin.descriptor,
             Weigh.descriptor,
             SetMovePriority.descriptor,
+            SetNotifications.descriptor,
             Hold.descriptor,
             Release.descriptor,
             Cluster.descriptor
@@ -426,6 +440,24 @@ extension Flotilla_V1_Controller {
         /// - Returns: A streaming response of `Flotilla_V1_ConfigResponse` messages.
         func setMovePriority(
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_SetMovePriorityRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse>
+
+        /// Handle the "SetNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_SetNotificationsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_ConfigResponse` messages.
+        func setNotifications(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_SetNotificationsRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse>
 
@@ -671,6 +703,24 @@ extension Flotilla_V1_Controller {
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>
 
+        /// Handle the "SetNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetNotificationsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_ConfigResponse` message.
+        func setNotifications(
+            request: GRPCCore.ServerRequest<Flotilla_V1_SetNotificationsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>
+
         /// Handle the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -911,6 +961,24 @@ extension Flotilla_V1_Controller {
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_ConfigResponse
 
+        /// Handle the "SetNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_SetNotificationsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_ConfigResponse` to respond with.
+        func setNotifications(
+            request: Flotilla_V1_SetNotificationsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_ConfigResponse
+
         /// Handle the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -1089,6 +1157,17 @@ extension Flotilla_V1_Controller.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Flotilla_V1_Controller.Method.SetNotifications.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_SetNotificationsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ConfigResponse>(),
+            handler: { request, context in
+                try await self.setNotifications(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Flotilla_V1_Controller.Method.Hold.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HoldRequest>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ConfigResponse>(),
@@ -1242,6 +1321,17 @@ extension Flotilla_V1_Controller.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse> {
         let response = try await self.setMovePriority(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func setNotifications(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_SetNotificationsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ConfigResponse> {
+        let response = try await self.setNotifications(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -1421,6 +1511,19 @@ extension Flotilla_V1_Controller.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>(
             message: try await self.setMovePriority(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func setNotifications(
+        request: GRPCCore.ServerRequest<Flotilla_V1_SetNotificationsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_ConfigResponse>(
+            message: try await self.setNotifications(
                 request: request.message,
                 context: context
             ),
@@ -1710,6 +1813,29 @@ extension Flotilla_V1_Controller {
         func setMovePriority<Result>(
             request: GRPCCore.ClientRequest<Flotilla_V1_SetMovePriorityRequest>,
             serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SetMovePriorityRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "SetNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetNotificationsRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SetNotificationsRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ConfigResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func setNotifications<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SetNotificationsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SetNotificationsRequest>,
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result
@@ -2156,6 +2282,40 @@ extension Flotilla_V1_Controller {
             )
         }
 
+        /// Call the "SetNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SetNotificationsRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SetNotificationsRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ConfigResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func setNotifications<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SetNotificationsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SetNotificationsRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ConfigResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Controller.Method.SetNotifications.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
         /// Call the "Hold" method.
         ///
         /// > Source IDL Documentation:
@@ -2553,6 +2713,35 @@ extension Flotilla_V1_Controller.ClientProtocol {
         try await self.setMovePriority(
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SetMovePriorityRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ConfigResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SetNotifications" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_SetNotificationsRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func setNotifications<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_SetNotificationsRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.setNotifications(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SetNotificationsRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ConfigResponse>(),
             options: options,
             onResponse: handleResponse
@@ -2984,6 +3173,39 @@ extension Flotilla_V1_Controller.ClientProtocol {
             metadata: metadata
         )
         return try await self.setMovePriority(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SetNotifications" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Stores Redis's notify-keyspace-events in the shard map. Only nodes call it. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func setNotifications<Result>(
+        _ message: Flotilla_V1_SetNotificationsRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ConfigResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_SetNotificationsRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.setNotifications(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -339,6 +339,21 @@ public nonisolated struct Flotilla_V1_SetMovePriorityRequest: Sendable {
   public init() {}
 }
 
+public nonisolated struct Flotilla_V1_SetNotificationsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var requestID: Data = Data()
+
+  /// Like Config.notifications.
+  public var flags: UInt32 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Flotilla_V1_QueryRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -561,6 +576,12 @@ public nonisolated struct Flotilla_V1_Config: @unchecked Sendable {
   public var movePriority: Flotilla_V1_MovePriority {
     get {_storage._movePriority}
     set {_uniqueStorage()._movePriority = newValue}
+  }
+
+  /// Redis's notify-keyspace-events. Bits 0 to 13 stand for the characters of "g$lshzxetdnKEm".
+  public var notifications: UInt32 {
+    get {_storage._notifications}
+    set {_uniqueStorage()._notifications = newValue}
   }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1069,6 +1090,41 @@ nonisolated extension Flotilla_V1_SetMovePriorityRequest: SwiftProtobuf.Message,
   }
 }
 
+nonisolated extension Flotilla_V1_SetNotificationsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SetNotificationsRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}request_id\0\u{1}flags\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.requestID) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.flags) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.requestID.isEmpty {
+      try visitor.visitSingularBytesField(value: self.requestID, fieldNumber: 1)
+    }
+    if self.flags != 0 {
+      try visitor.visitSingularUInt32Field(value: self.flags, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_SetNotificationsRequest, rhs: Flotilla_V1_SetNotificationsRequest) -> Bool {
+    if lhs.requestID != rhs.requestID {return false}
+    if lhs.flags != rhs.flags {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension Flotilla_V1_QueryRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".QueryRequest"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}newer_than\0\u{3}wait_ms\0\u{1}stale\0\u{1}yields\0")
@@ -1345,7 +1401,7 @@ nonisolated extension Flotilla_V1_MoveHold: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Config"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0\u{3}move_priority\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0\u{3}move_priority\0\u{1}notifications\0")
 
   fileprivate class _StorageClass {
     var _number: UInt64 = 0
@@ -1361,6 +1417,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
     var _changedAtMs: UInt64? = nil
     var _resetEpochs: Dictionary<UInt32,UInt64> = [:]
     var _movePriority: Flotilla_V1_MovePriority = .unspecified
+    var _notifications: UInt32 = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1384,6 +1441,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
       _changedAtMs = source._changedAtMs
       _resetEpochs = source._resetEpochs
       _movePriority = source._movePriority
+      _notifications = source._notifications
     }
   }
 
@@ -1415,6 +1473,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
         case 11: try { try decoder.decodeSingularUInt64Field(value: &_storage._changedAtMs) }()
         case 12: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: &_storage._resetEpochs) }()
         case 13: try { try decoder.decodeSingularEnumField(value: &_storage._movePriority) }()
+        case 14: try { try decoder.decodeSingularUInt32Field(value: &_storage._notifications) }()
         default: break
         }
       }
@@ -1466,6 +1525,9 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
       if _storage._movePriority != .unspecified {
         try visitor.visitSingularEnumField(value: _storage._movePriority, fieldNumber: 13)
       }
+      if _storage._notifications != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._notifications, fieldNumber: 14)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1488,6 +1550,7 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
         if _storage._changedAtMs != rhs_storage._changedAtMs {return false}
         if _storage._resetEpochs != rhs_storage._resetEpochs {return false}
         if _storage._movePriority != rhs_storage._movePriority {return false}
+        if _storage._notifications != rhs_storage._notifications {return false}
         return true
       }
       if !storagesAreEqual {return false}

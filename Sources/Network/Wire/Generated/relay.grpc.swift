@@ -48,10 +48,24 @@ public enum Flotilla_V1_Relay: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "SyncNotifications" metadata.
+        public enum SyncNotifications: Sendable {
+            /// Request type for "SyncNotifications".
+            public typealias Input = Flotilla_V1_SyncNotificationsRequest
+            /// Response type for "SyncNotifications".
+            public typealias Output = Flotilla_V1_SyncNotificationsResponse
+            /// Descriptor for "SyncNotifications".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Relay"),
+                method: "SyncNotifications",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "flotilla.v1.Relay" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Deliver.descriptor,
-            CountSubscribers.descriptor
+            CountSubscribers.descriptor,
+            SyncNotifications.descriptor
         ]
     }
 }
@@ -109,6 +123,24 @@ extension Flotilla_V1_Relay {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_CountSubscribersRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CountSubscribersResponse>
+
+        /// Handle the "SyncNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_SyncNotificationsRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_SyncNotificationsResponse` messages.
+        func syncNotifications(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_SyncNotificationsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_SyncNotificationsResponse>
     }
 
     /// Service protocol for the "flotilla.v1.Relay" service.
@@ -150,6 +182,24 @@ extension Flotilla_V1_Relay {
             request: GRPCCore.ServerRequest<Flotilla_V1_CountSubscribersRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CountSubscribersResponse>
+
+        /// Handle the "SyncNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SyncNotificationsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_SyncNotificationsResponse` message.
+        func syncNotifications(
+            request: GRPCCore.ServerRequest<Flotilla_V1_SyncNotificationsRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse>
     }
 
     /// Simple service protocol for the "flotilla.v1.Relay" service.
@@ -189,6 +239,24 @@ extension Flotilla_V1_Relay {
             request: Flotilla_V1_CountSubscribersRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_CountSubscribersResponse
+
+        /// Handle the "SyncNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_SyncNotificationsRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_SyncNotificationsResponse` to respond with.
+        func syncNotifications(
+            request: Flotilla_V1_SyncNotificationsRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_SyncNotificationsResponse
     }
 }
 
@@ -213,6 +281,17 @@ extension Flotilla_V1_Relay.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CountSubscribersResponse>(),
             handler: { request, context in
                 try await self.countSubscribers(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Relay.Method.SyncNotifications.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_SyncNotificationsRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SyncNotificationsResponse>(),
+            handler: { request, context in
+                try await self.syncNotifications(
                     request: request,
                     context: context
                 )
@@ -245,6 +324,17 @@ extension Flotilla_V1_Relay.ServiceProtocol {
         )
         return GRPCCore.StreamingServerResponse(single: response)
     }
+
+    public func syncNotifications(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_SyncNotificationsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_SyncNotificationsResponse> {
+        let response = try await self.syncNotifications(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
 }
 
 // Default implementation of methods from 'ServiceProtocol'.
@@ -269,6 +359,19 @@ extension Flotilla_V1_Relay.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CountSubscribersResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_CountSubscribersResponse>(
             message: try await self.countSubscribers(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func syncNotifications(
+        request: GRPCCore.ServerRequest<Flotilla_V1_SyncNotificationsRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse>(
+            message: try await self.syncNotifications(
                 request: request.message,
                 context: context
             ),
@@ -326,6 +429,29 @@ extension Flotilla_V1_Relay {
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CountSubscribersResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CountSubscribersResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "SyncNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SyncNotificationsRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SyncNotificationsRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_SyncNotificationsResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func syncNotifications<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SyncNotificationsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SyncNotificationsRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_SyncNotificationsResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_SyncNotificationsResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -408,6 +534,40 @@ extension Flotilla_V1_Relay {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "SyncNotifications" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_SyncNotificationsRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_SyncNotificationsRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_SyncNotificationsResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func syncNotifications<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_SyncNotificationsRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_SyncNotificationsRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_SyncNotificationsResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_SyncNotificationsResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Relay.Method.SyncNotifications.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -463,6 +623,35 @@ extension Flotilla_V1_Relay.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CountSubscribersRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CountSubscribersResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SyncNotifications" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_SyncNotificationsRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func syncNotifications<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_SyncNotificationsRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_SyncNotificationsResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.syncNotifications(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SyncNotificationsRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_SyncNotificationsResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -528,6 +717,39 @@ extension Flotilla_V1_Relay.ClientProtocol {
             metadata: metadata
         )
         return try await self.countSubscribers(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "SyncNotifications" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Returns once this node follows the notification setting of a shard map. Needs cluster version 4.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func syncNotifications<Result>(
+        _ message: Flotilla_V1_SyncNotificationsRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_SyncNotificationsResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_SyncNotificationsRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.syncNotifications(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -27,6 +27,30 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
+public nonisolated struct Flotilla_V1_SyncNotificationsRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var clusterID: Data = Data()
+
+  public var mapNumber: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Flotilla_V1_SyncNotificationsResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
 public nonisolated struct Flotilla_V1_DeliverRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -107,6 +131,23 @@ public nonisolated struct Flotilla_V1_RelayMessage: Sendable {
     set {kind = .wake(newValue)}
   }
 
+  public var notify: Flotilla_V1_RelayMessage.Notify {
+    get {
+      if case .notify(let v)? = kind {return v}
+      return Flotilla_V1_RelayMessage.Notify()
+    }
+    set {kind = .notify(newValue)}
+  }
+
+  /// The sender wants keyspace events for the next few seconds. The value is its Config.notifications.
+  public var listenToKeyspace: UInt32 {
+    get {
+      if case .listenToKeyspace(let v)? = kind {return v}
+      return 0
+    }
+    set {kind = .listenToKeyspace(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -116,6 +157,9 @@ public nonisolated struct Flotilla_V1_RelayMessage: Sendable {
     case wait(Flotilla_V1_RelayMessage.Wait)
     case cancelWait(UInt64)
     case wake(Flotilla_V1_RelayMessage.Wake)
+    case notify(Flotilla_V1_RelayMessage.Notify)
+    /// The sender wants keyspace events for the next few seconds. The value is its Config.notifications.
+    case listenToKeyspace(UInt32)
 
   }
 
@@ -188,6 +232,24 @@ public nonisolated struct Flotilla_V1_RelayMessage: Sendable {
     public init() {}
   }
 
+  /// A keyspace event. The receiver derives the channels from its own Redis mode.
+  public nonisolated struct Notify: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    public var key: Data = Data()
+
+    public var event: String = String()
+
+    /// The event's class and its kinds of channel, like Config.notifications.
+    public var flags: UInt32 = 0
+
+    public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    public init() {}
+  }
+
   public init() {}
 }
 
@@ -237,6 +299,60 @@ public nonisolated struct Flotilla_V1_CountSubscribersResponse: Sendable {
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "flotilla.v1"
+
+nonisolated extension Flotilla_V1_SyncNotificationsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SyncNotificationsRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}map_number\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.mapNumber) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.clusterID.isEmpty {
+      try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 1)
+    }
+    if self.mapNumber != 0 {
+      try visitor.visitSingularUInt64Field(value: self.mapNumber, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_SyncNotificationsRequest, rhs: Flotilla_V1_SyncNotificationsRequest) -> Bool {
+    if lhs.clusterID != rhs.clusterID {return false}
+    if lhs.mapNumber != rhs.mapNumber {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_SyncNotificationsResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".SyncNotificationsResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_SyncNotificationsResponse, rhs: Flotilla_V1_SyncNotificationsResponse) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
 
 nonisolated extension Flotilla_V1_DeliverRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".DeliverRequest"
@@ -315,7 +431,7 @@ nonisolated extension Flotilla_V1_DeliverResponse: SwiftProtobuf.Message, SwiftP
 
 nonisolated extension Flotilla_V1_RelayMessage: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RelayMessage"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}publish\0\u{1}listen\0\u{1}wait\0\u{3}cancel_wait\0\u{1}wake\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}publish\0\u{1}listen\0\u{1}wait\0\u{3}cancel_wait\0\u{1}wake\0\u{1}notify\0\u{3}listen_to_keyspace\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -378,6 +494,27 @@ nonisolated extension Flotilla_V1_RelayMessage: SwiftProtobuf.Message, SwiftProt
           self.kind = .wake(v)
         }
       }()
+      case 6: try {
+        var v: Flotilla_V1_RelayMessage.Notify?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .notify(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .notify(v)
+        }
+      }()
+      case 7: try {
+        var v: UInt32?
+        try decoder.decodeSingularUInt32Field(value: &v)
+        if let v = v {
+          if self.kind != nil {try decoder.handleConflictingOneOf()}
+          self.kind = .listenToKeyspace(v)
+        }
+      }()
       default: break
       }
     }
@@ -408,6 +545,14 @@ nonisolated extension Flotilla_V1_RelayMessage: SwiftProtobuf.Message, SwiftProt
     case .wake?: try {
       guard case .wake(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    }()
+    case .notify?: try {
+      guard case .notify(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    }()
+    case .listenToKeyspace?: try {
+      guard case .listenToKeyspace(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularUInt32Field(value: v, fieldNumber: 7)
     }()
     case nil: break
     }
@@ -555,6 +700,46 @@ nonisolated extension Flotilla_V1_RelayMessage.Wake: SwiftProtobuf.Message, Swif
     if lhs.key != rhs.key {return false}
     if lhs.version != rhs.version {return false}
     if lhs.nextIds != rhs.nextIds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_RelayMessage.Notify: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = Flotilla_V1_RelayMessage.protoMessageName + ".Notify"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}key\0\u{1}event\0\u{1}flags\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.key) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.event) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.flags) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.key.isEmpty {
+      try visitor.visitSingularBytesField(value: self.key, fieldNumber: 1)
+    }
+    if !self.event.isEmpty {
+      try visitor.visitSingularStringField(value: self.event, fieldNumber: 2)
+    }
+    if self.flags != 0 {
+      try visitor.visitSingularUInt32Field(value: self.flags, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_RelayMessage.Notify, rhs: Flotilla_V1_RelayMessage.Notify) -> Bool {
+    if lhs.key != rhs.key {return false}
+    if lhs.event != rhs.event {return false}
+    if lhs.flags != rhs.flags {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

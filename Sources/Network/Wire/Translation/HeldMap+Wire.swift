@@ -34,6 +34,7 @@ extension HeldMap {
         map.pinned = Set(wire.pinned.lazy.map { ShardID($0) }.filter { $0.index < count })
         for (shard, epoch) in wire.resetEpochs where Int(shard) < count { map.resetEpochs[ShardID(shard)] = epoch }
         map.movePriority = MovePriority(wire.movePriority) ?? .normal
+        map.notifications = NotificationFlags(rawValue: wire.notifications)
         var hold: MoveHold?
         if wire.hasHold {
             map.isBalancePending = wire.hold.balanceWaits
@@ -84,6 +85,7 @@ extension HeldMap {
             return row
         }
         if map.movePriority != .normal { wire.movePriority = map.movePriority.wire }
+        wire.notifications = map.notifications.rawValue
         if let changedAt { wire.changedAtMs = changedAt }
         guard let hold else { return wire }
         wire.hold.id = Data(hold.id)

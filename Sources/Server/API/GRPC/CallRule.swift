@@ -55,6 +55,7 @@ package struct CallRule: Sendable {
         "Controller/SetMovePriority": audited(Flotilla_V1_SetMovePriorityRequest.self),
         "Controller/Hold": audited(Flotilla_V1_HoldRequest.self),
         "Controller/Release": audited(Flotilla_V1_ReleaseRequest.self),
+        "Controller/SetNotifications": node,
         "Controller/ReportMove": node,
         "Controller/ReportGroup": node,
 
@@ -91,6 +92,7 @@ package struct CallRule: Sendable {
 
         "Relay/Deliver": node,
         "Relay/CountSubscribers": node,
+        "Relay/SyncNotifications": node,
 
         // An admin may open only the export that a backup reads.
         "Peer/OpenExport": CallRule(permission: .admin) {

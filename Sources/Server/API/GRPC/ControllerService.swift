@@ -214,6 +214,14 @@ struct ControllerService: Flotilla_V1_Controller.SimpleServiceProtocol {
         return try await execute(.setMovePriority(priority), request.requestID)
     }
 
+    func setNotifications(
+        request: Flotilla_V1_SetNotificationsRequest, context: ServerContext
+    ) async throws -> Flotilla_V1_ConfigResponse {
+        guard node.host?.status.role == .leader else { throw node.notLeader() }
+        try VersionGate.checkFeature(.keyspaceNotifications, active: node.activeVersion())
+        return try await execute(.setNotifications(NotificationFlags(rawValue: request.flags)), request.requestID)
+    }
+
     func query(request: Flotilla_V1_QueryRequest, context: ServerContext) async throws -> Flotilla_V1_ConfigResponse {
         let number = request.hasNumber ? request.number : nil
         // A stale copy is whatever it is.

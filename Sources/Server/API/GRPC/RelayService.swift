@@ -9,6 +9,7 @@ internal import Wire
 struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
     let backend: any RedisBackend
     let broker: PubSubBroker
+    let notifier: KeyspaceNotifier
     let waits: WaitCoordinator?
 
     func deliver(request: Flotilla_V1_DeliverRequest, context: ServerContext) async throws
@@ -23,11 +24,21 @@ struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
                 receivers = broker.receive(publication, sequence: sequence, from: request.sender)
             case .listen?: broker.addGuest(request.senderAddress)
             case .blocking(let message)?: waits?.receive(message, from: request.senderAddress)
+            case .notify(let event)?: notifier.deliver(event)
+            case .listenToKeyspace(let flags)?: notifier.addListener(request.senderAddress, flags)
             case nil: break
             }
             response.receivers.append(UInt32(clamping: receivers))
         }
         return response
+    }
+
+    func syncNotifications(request: Flotilla_V1_SyncNotificationsRequest, context: ServerContext) async throws
+        -> Flotilla_V1_SyncNotificationsResponse
+    {
+        guard request.clusterID.array == backend.clusterID else { throw KvError.anotherCluster }
+        await notifier.sync(mapNumber: request.mapNumber)
+        return Flotilla_V1_SyncNotificationsResponse()
     }
 
     func countSubscribers(request: Flotilla_V1_CountSubscribersRequest, context: ServerContext) async throws

@@ -57,7 +57,12 @@ struct KeyScanner {
     func deleteAll() async throws {
         if forwards {
             return try await forEachPage(of: shards()) { keys in
-                _ = try await run(.delete(), on: keys)
+                // The silent command needs cluster version 4, as notifications do.
+                if service.notifier.flags.isEmpty {
+                    _ = try await run(.delete(), on: keys)
+                } else {
+                    _ = try await run(keys.map { Transaction([TypedCommand(.flushKey, [$0])]) })
+                }
                 return true
             }
         }
@@ -166,9 +171,12 @@ struct KeyScanner {
 
     /// Runs a step on each key, in as few batches as possible. For a read, it returns the keys' types.
     private func run(_ action: KeyAction, on keys: [[UInt8]]) async throws -> [ValueType?] {
-        let transactions = keys.map { Transaction([KeyStep($0, action).command]) }
+        try await run(keys.map { Transaction([KeyStep($0, action).command]) })
+    }
+
+    private func run(_ transactions: [Transaction]) async throws -> [ValueType?] {
         var types: [ValueType?] = []
-        while types.count < keys.count {
+        while types.count < transactions.count {
             let batch = CommandBatch(transactions[types.count], rest: Array(transactions[(types.count + 1)...]))
             let outcome = try await withCheckedThrowingContinuation { continuation in
                 service.pipeline.execute(batch, for: caller, forwards: forwards) { continuation.resume(with: $0) }

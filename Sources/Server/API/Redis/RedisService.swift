@@ -16,6 +16,7 @@ final class RedisService: Sendable {
     let group: LocalGroup?
     let pipeline: RequestPipeline
     let broker: PubSubBroker
+    let notifier: KeyspaceNotifier
     let directory: RedisDirectory
     let meters: RedisMeters
     let memory: MemoryLedger
@@ -35,13 +36,14 @@ final class RedisService: Sendable {
     var isReplica: Bool { !isProxy && group?.isLeader == false }
 
     init(
-        _ backend: any RedisBackend, _ pipeline: RequestPipeline, _ broker: PubSubBroker, memory: MemoryLedger,
+        _ backend: any RedisBackend, _ pipeline: RequestPipeline, _ broker: PubSubBroker, _ notifier: KeyspaceNotifier,
+        memory: MemoryLedger,
         meters: RedisMeters, status: @escaping @Sendable () async throws -> NodeStatus
     ) {
         let options = backend.options
         (self.backend, self.pipeline, self.broker, access) = (backend, pipeline, broker, backend.access)
         (self.memory, self.meters, self.status, password) = (memory, meters, status, options.respPassword)
-        group = backend as? LocalGroup
+        (self.notifier, group) = (notifier, backend as? LocalGroup)
         passwordHash = options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
         let calls = group?.node.statusCalls ?? StatusCalls(security: options.outgoing)
         directory = RedisDirectory { await calls.status(of: $0, isBrief: $1) }

@@ -111,6 +111,11 @@ final class ServerCommandHandler: Sendable {
         case .role: return await info.replication(listsFollowers: true).role
         case .info(let sections): return .lines(try await info.collect(sections, for: caller.principal).text(sections))
         case .configuration(let patterns): return info.configuration(patterns)
+        case .setNotifications(let flags):
+            do { try await service.notifier.configure(flags) } catch {
+                return .error("ERR CONFIG SET was not confirmed by the controller: \(reason(of: error))")
+            }
+            return .ok
         case .size:
             // A count reveals no keys, so the caller needs no right to read.
             return .integer(try await KeyScanner(service, Caller(.node, origin: caller.origin), database).count())

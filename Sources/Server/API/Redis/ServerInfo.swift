@@ -60,7 +60,7 @@ struct ServerInfo {
             "appendfsync": "always", "appendonly": "yes", "cluster-enabled": service.isProxy ? "no" : "yes",
             "databases": "\(service.isStandalone ? RedisDatabase.standalone.count : 1)", "maxmemory": "0",
             "maxmemory-policy": "noeviction", "proto-max-bulk-len": "\(Limits.valueBytesMax)", "save": "",
-            "timeout": "0",
+            "timeout": "0", NotificationFlags.settingName: service.notifier.flags.description,
         ]
         let globs = patterns.map { Glob(Array($0.utf8)) }
         let matches = settings.filter { setting in globs.contains { $0.matches(Array(setting.key.utf8)) } }
