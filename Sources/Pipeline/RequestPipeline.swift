@@ -1,5 +1,5 @@
 package import FlotillaDataModel
-package import FlotillaSharding
+internal import FlotillaSharding
 package import Keyspace
 internal import Synchronization
 

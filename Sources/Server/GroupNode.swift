@@ -39,7 +39,7 @@ public final class GroupNode: Sendable {
         let (feedWakeups, wakeFeed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let feed = KeyspaceFeed { wakeFeed.yield() }
         feed.flags = startupMap?.notifications ?? []
-        let node = try Node(options, log: log) { GroupMachine(historySignal: historySignal, feed: feed) }
+        let node = try Node(options, log: log) { GroupMachine(historyObserver: historySignal, feed: feed) }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
         let target = MoveTarget(node: node)

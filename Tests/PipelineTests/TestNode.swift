@@ -44,7 +44,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     private(set) var commits: [Int] = []
     var tasks: [() throws -> Void] = []
     private(set) lazy var pipeline = RequestPipeline(
-        self, group: self, forwardsByDefault: false, historySignal: storage.machine.historySignal,
+        self, group: self, forwardsByDefault: false, historySignal: storage.machine.historyObserver as? HistorySignal,
         watchLimits: watchLimits)
     /// If set, timers wait for `runTimers` instead of advancing the clock.
     var timers: [(due: UInt64, body: () -> Void)]?
@@ -66,7 +66,7 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         BootstrapRecord(clusterID: [1], gid: 7, membership: Membership(members: [member])).write(to: layout, in: &batch)
         try engine.write(batch, durability: .synced)
         storage = try GroupStorage.open(
-            layout, machine: GroupMachine(historySignal: HistorySignal()), in: engine.snapshot()
+            layout, machine: GroupMachine(historyObserver: HistorySignal()), in: engine.snapshot()
         ).storage
         try apply(GroupCommand.activateVersion(.init(version, prepared: [member.incarnation])).encoded)
         for shard: ShardID in [0, 1] {

@@ -68,6 +68,7 @@ def controller_log(version):
         log += [("", 20, priority) for priority in (1, 3, 3, 2)]
         # The second entry has a stale revision.
         log += [("", 21, 1, "{}", 1, 6, 1, "g6:1", 0), ("", 21, 1, "{}", 0, 1, 6), ("", 21, 2, "[]", 0, 1, 6)]
+        log += [("", 22, flags) for flags in (0x1BFF, 0)]
     return log
 
 
@@ -186,7 +187,7 @@ def group_log(version):
             log.append((20, 17, 0, 0, 0, 1, typed(text)))
         # Watch history: trimmed by size and by age, with a lapse, during a migration, after a forced command, discarded.
         log += [(41, 0, "used", 400, 600, 1, 0), (41, 1, "{t}", 2_400, 600, 1, 0)]
-        log.append((20, 17, 0, 0, 0, 1, typed("sadd used watched")))
+        log += [(20, 17, 0, 0, 0, 1, typed(text)) for text in ("sadd used watched", "flotilla.flush used")]
         write()
         log += [(12, 0, 30, 8), (41, 1, "{t}", 1_600, 1 << 20, 1, 0)]
         write()

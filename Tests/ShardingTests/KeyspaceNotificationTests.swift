@@ -12,7 +12,7 @@ import Testing
         let feed = KeyspaceFeed()
         feed.flags = try #require(NotificationFlags(letters: "EAn".utf8))
         self.feed = feed
-        group = try MachineBench { GroupMachine(historySignal: nil, feed: feed) }
+        group = try MachineBench { GroupMachine(historyObserver: nil, feed: feed) }
         try group.run(.adopt(ShardEpoch(shard: 0, epoch: 1), shardCount: 1))
     }
 

@@ -6,6 +6,7 @@ public enum MapChange: Sendable, Equatable {
     /// The same has become of all of these, which are in order.
     case shards([ShardID], ShardEvent)
     case movePriority(MovePriority)
+    case notifications(NotificationFlags)
 
     public enum GroupEvent: Sendable, Hashable {
         case joined([String])
@@ -54,6 +55,7 @@ extension ShardMap {
             changes.append(.shards(shards, event))
         }
         if movePriority != before.movePriority { changes.append(.movePriority(movePriority)) }
+        if notifications != before.notifications { changes.append(.notifications(notifications)) }
         return changes
     }
 

@@ -62,7 +62,7 @@ public struct GroupMachine: StateMachine {
     var histories: [ShardHistory] = []
     /// The latest version of each history that this write batch has changed.
     var changedHistories: [ShardID: UInt64] = [:]
-    package private(set) var historySignal: HistorySignal?
+    package private(set) var historyObserver: (any HistoryObserver)?
     package var notifications: KeyspaceCollector = KeyspaceCollector(nil)
     /// Caches the row `PaddedExpiry.flagKey`.
     var hasPadding: Bool = false
@@ -74,13 +74,13 @@ public struct GroupMachine: StateMachine {
 
     public init() {}
 
-    package init(historySignal: HistorySignal?, feed: (any KeyspaceEventSink)? = nil) {
-        (self.historySignal, notifications) = (historySignal, KeyspaceCollector(feed))
+    package init(historyObserver: (any HistoryObserver)?, feed: (any KeyspaceEventSink)? = nil) {
+        (self.historyObserver, notifications) = (historyObserver, KeyspaceCollector(feed))
     }
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
         let (plant, trims) = (plant, trims)
-        self = GroupMachine(historySignal: historySignal, feed: notifications.feed)
+        self = GroupMachine(historyObserver: historyObserver, feed: notifications.feed)
         self.plant = plant
         self.trims = trims
         version = try ClusterVersion(in: context)
@@ -191,7 +191,7 @@ public struct GroupMachine: StateMachine {
         expansion.flush(in: &context)
         notifications.flush()
         if !changedHistories.isEmpty {
-            historySignal?.send(changedHistories)
+            historyObserver?.didRecord(changedHistories)
             changedHistories.removeAll(keepingCapacity: true)
         }
         for key in dirtySessions.keys { try flush(key, in: &context) }

@@ -29,7 +29,8 @@ extension World {
         let host: SimulatedHost = group ?? SimulatedGateway(nodes[node], index: node, outbox)
         let pipeline = RequestPipeline(
             host, group: group, gateway: host as? SimulatedGateway, forwardsByDefault: group == nil,
-            historySignal: (shell as? SimulatedReplica<GroupMachine>)?.machine.historySignal, watchLimits: watchLimits)
+            historySignal: (shell as? SimulatedReplica<GroupMachine>)?.machine.historyObserver as? HistorySignal,
+            watchLimits: watchLimits)
         let forwarder = newClient(clients.count, life: 1)
         forwarder.place = node
         clients.append(forwarder)

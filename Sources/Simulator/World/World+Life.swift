@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -131,7 +132,7 @@ extension World {
                 configuration: knobs.driver, seed: seed, now: now
             ) { .controller($0) }
         } else {
-            var machine = GroupMachine(historySignal: HistorySignal())
+            var machine = GroupMachine(historyObserver: HistorySignal())
             machine.plant = options.plant?.inGroup
             startExpiry(&machine, on: node)
             startNotifications(&machine)

@@ -63,6 +63,7 @@ extension MapChange {
     fileprivate var words: String {
         switch self {
         case .movePriority(let priority): "the migration priority is \(priority.name)"
+        case .notifications(let flags): "\(NotificationFlags.settingName) is \"\(flags)\""
         case .group(let gid, let event): "group \(gid) \(event.words)"
         case .shards(let shards, let event):
             "\(shards.count == 1 ? "shard" : "shards") \(numberRanges(shards.map(\.index))): \(event.words)"

@@ -19,7 +19,10 @@ struct HostHealth {
     func problems(of groups: [GroupHealth]) -> [Problem] {
         var problems = overview.hosts.filter { $0.replicas.contains(where: \.state.runs) }.compactMap(outage)
         if let text = listing.registry.backup?.problem(now: BackupSchedule.now) {
-            problems.append(Problem("backup", text, remedy: "check that every host can write to the backup target"))
+            problems.append(
+                Problem(
+                    "backup", text,
+                    remedy: "check that every host has free disk space and can write to the backup target"))
         }
         return problems + groups.flatMap { $0.problems.map(withManagedRemedy) }
     }
