@@ -83,7 +83,7 @@ def keyspace_notifications_match_redis(engine):
         enable(far, "E$")
         with subscribe(near) as first, subscribe(far) as second:
             for key in ("outside", "{db3}k"):
-                cluster.run("put", key, "v")
+                cluster.run("kv", "put", key, "v")
             equal([message(first), message(second)], ["__keyevent@3__:set k"] * 2)
 
 
@@ -94,7 +94,7 @@ def keyspace_notifications_stay_on_the_leader_in_cluster_mode(engine):
         enable(nodes[0].resp_port, "E$")
         subscribers = {node.address: subscribe(node.resp_port) for node in nodes}
         for key in ("before", "after"):
-            cluster.run("put", key, "v")
+            cluster.run("kv", "put", key, "v")
             ready = select.select([line.socket for line in subscribers.values()], [], [], 10)[0]
             equal(len(ready), 1)
             node = next(node for node in nodes if subscribers[node.address].socket in ready)

@@ -61,8 +61,8 @@ def stream(channel, **fields):
     return call(watch_pb2.WatchRequest(**fields).SerializeToString(), timeout=90)
 
 
-def single_node(engine):
-    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, resp=["--resp-proxy"])
+def one_group(engine, replicas=1):
+    return Cluster(engine, groups=(100,), replicas=replicas, controllers=1, shards=4, resp=["--resp-proxy"])
 
 
 @check(["mixed"])
@@ -98,8 +98,8 @@ def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
 
 @check(["lmdb"])
 def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
-    with single_node(engine).up() as cluster, single_node("sqlite") as restored:
-        [node] = cluster.group(100)
+    with one_group(engine, replicas=2).up() as cluster, one_group("sqlite") as restored:
+        node, lost = cluster.group(100)
         with watching(cluster, "k") as watch, Line(node.resp_port) as line:
             line.pipeline(("HSET", "k", "a", "1"), ("SET", "k", b"\xff", "PX", "50"))
             changed, put, expired = watch.events(3)
@@ -111,7 +111,8 @@ def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
         require(restore(f"{cluster.path}/backup", f"{restored.path}/new", restored, "sqlite")[0] == 0, "restore")
         for new in restored.nodes:
             new.directory = f"{restored.path}/new/{os.path.basename(new.directory)}"
-        node.kill()
+        stop([node, lost])
+        cluster.nodes.remove(lost)
         cluster.run("group", "recover", "--db", node.directory, "--force-new-membership")
         for each in (cluster, restored):
             each.start()
@@ -142,11 +143,12 @@ def watch_python_example_discovers_services_through_a_host_restart(engine):
 
 @check(["sqlite"], waits=True)
 def watch_on_a_controller_catches_up_and_ends_when_it_is_cut_off(engine):
-    with single_node(engine).up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
+    with one_group(engine).up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
         responses, numbers = stream(channel, key=b"k"), []
         next(responses)
         # More than the node's cache and the client's window.
-        cluster.put_many([("k", f"{number}" + "v" * 100_000) for number in range(100, 300)])
+        with Line(cluster.group(100)[0].resp_port, timeout=60) as line:
+            line.pipeline(*(("SET", "k", f"{number}" + "v" * 100_000) for number in range(100, 300)))
         while len(numbers) < 200:
             numbers += [int(event.value[:3]) for event in next(responses).events]
         require(numbers == list(range(100, 300)), numbers)
@@ -189,7 +191,7 @@ def watch_history_is_dropped_on_a_full_disk(engine):
 
 @check(["rocksdb"])
 def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
-    with single_node(engine).up() as cluster, contextlib.ExitStack() as stack:
+    with one_group(engine).up() as cluster, contextlib.ExitStack() as stack:
         script = f"cd {cluster.path} && mkdir held && echo $FLOTILLA_FENCING_TOKEN >>tokens && sleep .1 && rmdir held"
         words = ["lock", "job", "--ttl", "10m", "--", "sh", "-c"]
         holder = stack.enter_context(Background(cluster, *words, "trap 'exit 7' TERM; echo; sleep 90 & wait"))
@@ -213,7 +215,7 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
 def lock_holder_stops_all_descendants_when_it_cannot_hold_the_lock(engine):
     # The inner shell ignores SIGTERM, has its own session, and loses its parent.
     script = "(setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 90' &); sleep 90"
-    with single_node(engine).up() as cluster:
+    with one_group(engine).up() as cluster:
         for fault in ("killed", "overwritten", "cut off"):
             with Background(cluster, "lock", fault, "--ttl", "4s", "--", "sh", "-c", script) as holder:
                 orphan = Path(f"/proc/{holder.lines(1)[0]}/cwd")
