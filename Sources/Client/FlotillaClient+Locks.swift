@@ -72,8 +72,11 @@ extension FlotillaClient {
     package func lock(key: [UInt8], ttl: Duration, label: String) async throws(ClientError) -> FlotillaLock {
         let claim = try newClaim(key, ttl: ttl, label: label)
         if let lock = try await acquire(claim) { return lock }
+        var isRetry = false
         repeat {
             do {
+                // The nodes may have no capacity for another watcher.
+                if exchange(&isRetry, with: true), let lock = try await acquire(claim) { return lock }
                 // The lock may have been released before the watch started.
                 var isFirst = true
                 for try await update in watch(.key(key)) {

@@ -123,6 +123,31 @@ private final class TestWatch: @unchecked Sendable {
         }
     }
 
+    @Test func aKeyExpiresOnTimeInABusyShard() throws {
+        let rig = try Rig()
+        let watch = try rig.started(.prefix("{t}"))
+        try rig.run(("{t}dead", .set(value: [], .lasts(7_500))))
+        for step in 0..<16 {
+            try rig.node.put("{t}live", "")
+            if step % 2 == 0 { _ = rig.node.pipeline.tick() }
+            try rig.node.runTimers(milliseconds: 500)
+        }
+        #expect(try watch.read().contains("expire {t}dead"))
+    }
+
+    @Test func unreadPagesAreDroppedAndReadAgain() throws {
+        let rig = try Rig { $0.unreadBytes = 1 }
+        let token = try rig.started().token
+        try rig.node.put("a", "1")
+        let stalled = Watcher(.prefix(""), from: .after(token), for: Caller(origin: .unknown)) {}
+        rig.hub.open(stalled)
+        for _ in 0..<2 {
+            #expect(try rig.resumed(token) == ["put a=1"] && rig.hub.next(for: stalled) == nil)
+        }
+        try rig.node.settle()
+        #expect(try rig.hub.next(for: stalled)?.events.count == 1)
+    }
+
     @Test func aListingResumesAndLeavesChangedKeysToTheHistory() throws {
         let rig = try Rig { $0.pageBytes = 1 }
         for key in ["a", "b", "c", "d"] { try rig.node.put(key, "1") }

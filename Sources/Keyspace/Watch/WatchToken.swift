@@ -78,8 +78,8 @@ public struct WatchToken: Sendable, Hashable, LosslessStringConvertible {
     /// Returns `nil` for a damaged token. It ignores whitespace and a byte order mark around the text.
     public init?(_ description: String) {
         guard description.utf8.count <= Self.lengthMax,
-            case let words = description.split(whereSeparator: { $0.isWhitespace || $0 == "\u{feff}" }),
-            words.count == 1, let bytes = Self.bytes(base64URL: words[0]), bytes.first == Self.format
+            case let words = description.unicodeScalars.split(whereSeparator: { $0 <= " " || $0 == "\u{feff}" }),
+            words.count == 1, let bytes = Self.bytes(base64URL: Substring(words[0])), bytes.first == Self.format
         else { return nil }
         var (reader, checksum) = (
             ByteReader(bytes.dropFirst().dropLast(4), place: "token"), ByteReader(bytes.suffix(4), place: "token")

@@ -1,4 +1,4 @@
-package import FlotillaSharding
+internal import FlotillaSharding
 package import Keyspace
 internal import Synchronization
 

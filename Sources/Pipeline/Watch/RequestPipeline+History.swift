@@ -27,9 +27,7 @@ extension RequestPipeline {
             default: pages.append(HistoryPage(cursor, .notServed))
             }
         }
-        if request.changedCursors == nil {
-            expiryTimer.include(pages.lazy.filter { $0.status != .notServed }.map { $0.shard })
-        }
+        expiryTimer.include(pages.lazy.filter { $0.status != .notServed }.map { $0.shard })
         if let target = query.target, !history.unregistered.isEmpty {
             let entry = registration(of: target, in: history.unregistered, group)
             if case .register = query.kind { return register(entry, for: request, group) }

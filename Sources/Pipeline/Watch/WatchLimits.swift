@@ -8,10 +8,12 @@ package struct WatchLimits: Sendable {
     package var pageBytes: Int = 512 << 10
     /// The recent changes that the node's watchers share.
     package var cacheBytes: Int = 8 << 20
+    /// The pages from leaders that their watchers have not taken yet.
+    package var unreadBytes: Int = 64 << 20
     package var progressInterval: UInt64 = 5_000
 
-    /// Below the 1.5 s of silence after which a node repeats a request.
-    static let pollWait: UInt64 = 1_000
+    /// Well below the 1.5 s of silence after which a node repeats a request.
+    static let pollWait: UInt64 = 800
     /// Watches end if a shard's leader has not responded for this long.
     package static let silenceMax: UInt64 = 6_000
     /// The reads that a node sends to one group at a time for its watchers.

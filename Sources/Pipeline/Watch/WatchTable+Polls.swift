@@ -30,7 +30,7 @@ extension WatchTable {
     mutating func finishPoll(of destination: Destination, _ result: Result<[HistoryPage], KvError>) {
         // The next tick repeats a failed poll.
         guard let finished = polls.removeValue(forKey: destination), case .success(let pages) = result else { return }
-        var regroups = false
+        var (regroups, expired) = (false, [ShardFeed]())
         for page in pages {
             guard let feed = feeds[page.shard] else { continue }
             switch page.status {
@@ -39,15 +39,28 @@ extension WatchTable {
                 doubt(page.shard)
                 regroups = true
             case .expired:
-                // A watcher that is ahead of the feed may still be valid.
-                for watcher in sortedWatchers { watcher.detach(from: feed) }
+                expired.append(feed)
                 (feeds[page.shard], regroups) = (nil, true)
             }
         }
+        if !expired.isEmpty { expireWatchers(of: expired) }
         guard !regroups else { return regroupPolls() }
         let isBehind = pages.contains { $0.status == .partial }
         let isBusy = !isBehind && pages.reduce(0) { $0 + $1.events.count } >= Self.busyEvents
         poll(destination, finished.shards, turn: finished.turn + (isBehind ? 1 : 0), delay: isBusy ? Self.busyDelay : 0)
+    }
+
+    private func expireWatchers(of expired: [ShardFeed]) {
+        for watcher in sortedWatchers {
+            for feed in expired where watcher.isAttached(to: feed.shard) {
+                // A watcher that is ahead of the feed may still be valid.
+                guard watcher.positions[feed.shard] ?? feed.end > feed.end else {
+                    watcher.fail(.expired)
+                    break
+                }
+                watcher.detach(from: feed)
+            }
+        }
     }
 
     private mutating func append(_ page: HistoryPage, to feed: ShardFeed) {
@@ -67,6 +80,7 @@ extension WatchTable {
         }
         (feed.confirmedAt, feed.isBehind) = (now, page.status == .partial)
         cache.append(page, to: feed, bytesMax: limits.cacheBytes)
+        feedEnds = []
     }
 
     private func notify(_ target: WatchTarget, of position: HistoryPosition, in shard: ShardID) {

@@ -9,7 +9,7 @@ extension WatchTable {
     mutating func nextUpdate(for watcher: Watcher) -> WatchUpdate? {
         guard watcher.failure == nil, watcher.start == nil, !watcher.isReading else { return nil }
         let isStarting = !watcher.unregistered.isEmpty
-        let response = watcher.response.take()
+        let response = unread.take(for: watcher.id)
         var events = response.map { consume($0.pages, of: $0.query, for: watcher) } ?? []
         guard watcher.failure == nil else { return nil }
         // Reads from leaders and from feeds alternate, so that neither starves the other.
@@ -27,8 +27,16 @@ extension WatchTable {
         sentEvents += UInt64(events.count)
         let token = WatchToken(
             cluster: routes.cluster, shardCount: routes.map?.shardCount ?? 0, watcher.target,
-            watcher.shards.map { position(of: watcher, in: ShardID(clamping: $0)) }, watcher.listing)
+            positions(of: watcher), watcher.listing)
         return WatchUpdate(events: events, token: token, isCaughtUp: watcher.isCaughtUp)
+    }
+
+    private mutating func positions(of watcher: Watcher) -> [HistoryPosition] {
+        guard watcher.shards.count > 1 else { return watcher.shardIDs.map { position(of: watcher, in: $0) } }
+        if feedEnds.isEmpty { feedEnds = watcher.shardIDs.map { feeds[$0]?.end ?? HistoryPosition(version: 0) } }
+        var all = feedEnds
+        for (shard, position) in watcher.positions { all[shard.index] = position }
+        return all
     }
 
     private func position(of watcher: Watcher, in shard: ShardID) -> HistoryPosition {
@@ -87,7 +95,9 @@ extension WatchTable {
         reads[call.destination]?.running -= 1
         switch result {
         case .success(let pages):
-            (watcher.isReading, watcher.response) = (false, (call.query.kind, pages))
+            guard watcher.failure == nil else { break }
+            unread.store(pages, of: call.query.kind, for: watcher.id, bytesMax: limits.unreadBytes)
+            watcher.isReading = false
             watcher.wake()
         case .failure(let error):
             watcher.fail(.error(error))
@@ -122,7 +132,10 @@ extension WatchTable {
                 if feed.accepts(page.next) { watcher.detached.remove(page.shard) }
             }
         }
-        if feeds.count != feedCount { regroupPolls() }
+        if feeds.count != feedCount {
+            feedEnds = []
+            regroupPolls()
+        }
         return pages.flatMap { $0.events }
     }
 }

@@ -40,7 +40,10 @@ struct WatchTable: @unchecked Sendable {
     var subscriptions: [WatchTarget: Subscription] = [:]
     private(set) var targets: TargetIndex = TargetIndex()
     var feeds: [ShardID: ShardFeed] = [:]
+    /// Caches the `end` of each feed by shard index, for the tokens of many watchers. Empty after a change.
+    var feedEnds: [HistoryPosition] = []
     var cache: FeedCache = FeedCache()
+    var unread: UnreadPages = UnreadPages()
     var polls: [Destination: (id: UInt64, shards: [ShardID], turn: Int)] = [:]
     var reads: [Destination: (running: Int, queue: Deque<Call>)] = [:]
     /// Shards that their group did not serve, with the time until which they are queried alone.
@@ -76,6 +79,7 @@ struct WatchTable: @unchecked Sendable {
     mutating func remove(_ watcher: Watcher) {
         watcher.failure = watcher.failure ?? .error(.dropped)
         guard watchers.removeValue(forKey: watcher.id) != nil else { return }
+        _ = unread.take(for: watcher.id)
         subscriptions[watcher.target]?.watchers.removeAll { $0 === watcher }
         guard subscriptions[watcher.target]?.watchers.isEmpty == true else { return }
         subscriptions[watcher.target] = nil

@@ -35,8 +35,6 @@ package final class Watcher: @unchecked Sendable {
     var positions: [ShardID: HistoryPosition] = [:]
     var listing: WatchToken.Listing?
     var isReading: Bool = false
-    /// The result of its last read from a leader.
-    var response: (query: HistoryQuery.Kind, pages: [HistoryPage])?
     /// Rotate its shards, so that a busy one starves no other.
     var (readTurn, feedTurn): (Int, Int) = (0, 0)
     var isCaughtUp: Bool = false
@@ -48,7 +46,7 @@ package final class Watcher: @unchecked Sendable {
         (self.target, self.start, self.caller, self.wake) = (target, start, caller, wake)
     }
 
-    var shardIDs: [ShardID] { shards.map { ShardID(clamping: $0) } }
+    var shardIDs: [ShardID] { shards.map { ShardID(UInt32($0)) } }
 
     func isAttached(to shard: ShardID) -> Bool {
         shards.contains(shard.index) && !unregistered.contains(shard) && !detached.contains(shard)

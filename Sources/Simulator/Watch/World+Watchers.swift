@@ -38,6 +38,7 @@ extension World {
         if hasShortHistory { limits.retention = HistoryRetention(age: 2_000, bytes: 3_000) }
         limits.pageBytes = [300, 2_000, 1 << 20][Int(options.seed / 3 % 3)]
         limits.cacheBytes = [0, 2_000, 1 << 20][Int(options.seed / 9 % 3)]
+        if options.seed % 4 < 2 { limits.unreadBytes = 3_000 }
         limits.progressInterval = 1_000
         return limits
     }

@@ -80,7 +80,8 @@ struct Knobs {
         clients = min(isHot ? 8 : pick([1, 2, 3, 4]), max(1, options.clientsMax))
         keys = isLong ? pick([10, 100, 1_000]) : isHot ? 40 : pick([1, 2, 4, 6])
         sessionLifetime = pick([1_200, 3_000, 20_000])
-        attemptPatience = pick([60, 200, 700])
+        // A history poll must end before its attempt times out.
+        attemptPatience = options.watches ? 1_500 : pick([60, 200, 700])
         clientPace = isHot ? 1 : pick([30, 80, 250])
         // Of callers there are 64, or 1,024.
         operationsMax = isLong ? 1 : isHot ? pick([8, 128]) : pick([1, 3, 8])

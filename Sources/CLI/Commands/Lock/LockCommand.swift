@@ -38,9 +38,12 @@ struct LockCommand: AsyncParsableCommand {
             note("flotilla: another client still holds the lock; raise --wait")
             throw Exit.notFound
         }
-        let result = await Task { try await supervise(under: lock) }.result
-        await lock.release()
-        throw try result.get()
+        let code: ExitCode
+        do throws(ChildFailure) { code = try await supervise(under: lock) } catch {
+            await lock.release()
+            throw error
+        }
+        throw code
     }
 
     private func acquire(_ client: FlotillaClient) async throws -> FlotillaLock? {
@@ -59,7 +62,7 @@ struct LockCommand: AsyncParsableCommand {
         do { return try await waiter.value } catch  where waiter.isCancelled { return nil }
     }
 
-    private func supervise(under lock: FlotillaLock) async throws -> ExitCode {
+    private func supervise(under lock: FlotillaLock) async throws(ChildFailure) -> ExitCode {
         var environment = ProcessInfo.processInfo.environment
         environment["FLOTILLA_FENCING_TOKEN"] = "\(lock.fencingToken)"
         let tree = try ProcessTree(
@@ -76,7 +79,11 @@ struct LockCommand: AsyncParsableCommand {
             tree.send(SIGTERM)
             await tree.waitForExit { [lifetime] in try? await Task.sleep(for: lock.remaining - lifetime / 10) }
         }
-        tree.kill()
+        if case let survivors = tree.kill(), !survivors.isEmpty {
+            note("flotilla: cannot kill the processes \(survivors), and the lock will expire; stop them yourself")
+            return Exit.outcomeUnknown
+        }
+        await lock.release()
         if wasHeld, let code = tree.exitCode { return ExitCode(code) }
         note("flotilla: \(LockLostError()); the command was stopped")
         return Exit.outcomeUnknown

@@ -33,18 +33,22 @@ struct ProcessTree: Sendable {
         }
     }
 
-    /// Returns whether a process received the signal.
+    /// Returns the processes that were running.
     @discardableResult
-    func send(_ signal: Int32) -> Bool {
-        Self.descendants().count { Glibc.kill($0.id, signal) == 0 && !$0.isZombie } > 0
+    func send(_ signal: Int32) -> [Int32] {
+        let all = Self.descendants()
+        for process in all { Glibc.kill(process.id, signal) }
+        return all.filter { !$0.isZombie }.map { $0.id }
     }
 
-    /// It repeats, because a process may fork meanwhile.
-    func kill() {
+    /// Returns the survivors, such as another user's processes. It repeats, because a process may fork meanwhile.
+    @discardableResult
+    func kill() -> [Int32] {
         for _ in 0..<Self.killRoundsMax {
-            guard send(SIGKILL) else { return }
+            if send(SIGKILL).isEmpty { return [] }
             usleep(5_000)
         }
+        return send(SIGKILL)
     }
 
     func reapOrphans() {
