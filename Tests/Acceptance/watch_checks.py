@@ -207,7 +207,14 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
         tokens = [int(line) for line in Path(cluster.path, "tokens").read_text().split()]
         require(len(tokens) == 4 and tokens == sorted(set(tokens)), tokens)
         require(cluster.cli("lock", "job", "--", "no-such-program")[0] == 127 and not cluster.get("job"), "no program")
+        # A test runner in the background ignores SIGINT.
+        with Background(cluster, "--default-signal=INT", PROGRAM, *words, "kill -INT $$", program="env") as interrupted:
+            interrupted.require_exit(-signal.SIGINT, "")
         cluster.run("kv", "put", "job", "data")
+        script = '"$0" lock other -- cat <(echo inherited) && "$0" kv watch job --initial | head -1'
+        with Background(cluster, "-c", script, PROGRAM, program="bash") as shell:
+            shell.require_exit(0, "")
+            require(shell.lines() == ["inherited", "put\tjob\tdata"], shell.lines())
         require("not a lock" in cluster.cli("lock", "job", "--", "true")[2] and cluster.get("job") == "data", "data")
 
 

@@ -14,6 +14,8 @@ package final class ChildProcess: Sendable {
         /// Without a slash, it is looked up in `PATH`.
         let path: String
         let environment: [String: String]
+        /// Further descriptors that it inherits.
+        package var keptFiles: Set<Int32> = []
 
         package init(name: String, path: String, environment: [String: String]) {
             (self.name, self.path, self.environment) = (name, path, environment)
@@ -98,7 +100,9 @@ package final class ChildProcess: Sendable {
         // Most would close by themselves; a library's may not. Some may be opened while this is written, and that one isn't
         // there is no mistake.
         let last = (directoryEntries("/proc/self/fd") ?? []).lazy.compactMap { Int32($0) }.max() ?? 0
-        for file in Int32(streams.count)...last + 64 { posix_spawn_file_actions_addclose(&actions, file) }
+        for file in Int32(streams.count)...last + 64 where !program.keptFiles.contains(file) {
+            posix_spawn_file_actions_addclose(&actions, file)
+        }
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }

@@ -36,11 +36,13 @@ extension RequestPipeline {
         reply(to: request, .value(HistoryPage.encode(pages)))
     }
 
-    /// Returns `nil` on a full disk. On a small one, all shards together keep at most the write budget.
+    /// Returns `nil` on a full disk. On a small one, all shards together keep a quarter of the write budget, because
+    /// trimmed rows take space until they are compacted.
     private func registration(of target: WatchTarget, in shards: [ShardID], _ group: any GroupReplica) -> [UInt8]? {
         guard let budget = group.space.withLedger({ $0.level == .normal ? $0.budgetBytes : nil }) else { return nil }
         var retention = watchLimits.retention
-        retention.bytes = min(retention.bytes, UInt64(max(Self.retainedBytesMin, budget / (routes.shardCount ?? 1))))
+        retention.bytes = min(
+            retention.bytes, UInt64(max(Self.retainedBytesMin, budget / 4 / (routes.shardCount ?? 1))))
         return GroupCommand.watch(WatchRegistration(target, shards: shards, retention: retention)).proposal
     }
 

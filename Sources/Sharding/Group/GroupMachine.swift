@@ -189,11 +189,6 @@ public struct GroupMachine: StateMachine {
     public mutating func flush(in context: inout ApplyContext) throws(EngineError) {
         deletions.flush(in: &context)
         expansion.flush(in: &context)
-        notifications.flush()
-        if !changedHistories.isEmpty {
-            historyObserver?.didRecord(changedHistories)
-            changedHistories.removeAll(keepingCapacity: true)
-        }
         for key in dirtySessions.keys { try flush(key, in: &context) }
         dirtySessions.removeAll(keepingCapacity: true)
         if sessions.count > SessionLimits.cacheMax { sessions.removeAll(keepingCapacity: true) }
@@ -206,6 +201,12 @@ public struct GroupMachine: StateMachine {
             context.setStateRow(ShardRecord.key(shard), record.encoded)
         }
         dirtyShards.removeAll(keepingCapacity: true)
+        // Last, because a damaged row above rolls the entries back.
+        notifications.flush()
+        if !changedHistories.isEmpty {
+            historyObserver?.didRecord(changedHistories)
+            changedHistories.removeAll(keepingCapacity: true)
+        }
     }
 
     /// Writes the rows of a shard's sessions before the batch ends: whether they are written before or after what follows must

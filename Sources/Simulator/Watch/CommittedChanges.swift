@@ -45,8 +45,11 @@ final class CommittedChanges: @unchecked Sendable {
                 guard let record = machine.shards[shard], steps[shard]?[entry.index + record.versionShift] == nil else {
                     continue
                 }
+                // One entry may shorten a padded expiry and remove the key.
+                var before = earlier[shard] ?? after
+                for trim in machine.trims?[entry.index] ?? [] { before[trim.key]?.end = trim.expiry }
                 let step = Step(
-                    before: earlier[shard] ?? after, after: after, time: record.time(atLogTime: context.logTime),
+                    before: before, after: after, time: record.time(atLogTime: context.logTime),
                     isRestart: command?.mayFollowDataLoss == true && record.epoch != records[shard]?.epoch)
                 if step.isRestart || !step.changed.isEmpty {
                     steps[shard, default: [:]][entry.index + record.versionShift] = step

@@ -88,7 +88,8 @@ struct Knobs {
         changesMembers = !isHot && options.hosts == 0 && Bool.random(using: &random)
         // Collections make a shard about ten times as long.
         rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50]) * (options.usesRedis ? 10 : 1)
-        changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [1, 200, 1 << 20])
+        // History has a row for every write, so one row per round trip would outlast the run.
+        changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [options.watches ? 200 : 1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)
         curbing = CurbLimits(freeBytesMin: left, rateMin: isHot ? 20_000 : 500)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+import Glibc
 internal import Keyspace
 
 struct WatchCommand: AsyncParsableCommand {
@@ -10,6 +11,8 @@ struct WatchCommand: AsyncParsableCommand {
             Each line has the type (put, delete or expire), the key and the value, separated by tabs. -w json adds the \
             version, and a token for --from. The exit code is 2 if the changes after a token are no longer available, \
             and 69 if no node has served the watch for --timeout.
+
+            In standalone Redis mode, the Redis key city is stored as {db0}city.
 
             Example:
               flotilla kv watch --prefix services/ --initial -w json
@@ -39,7 +42,7 @@ struct WatchCommand: AsyncParsableCommand {
                 let catchesUp = update.isCaughtUp && !exchange(&isCaughtUp, with: true)
                 if progress, update.events.isEmpty || catchesUp { try printProgress(update) }
                 if catchesUp { note("flotilla: watching") }
-                guard !StandardOutput.isReaderGone else { return }
+                guard !Self.isPipeClosed else { return }
                 token = update.token
             }
         } catch let error as WatchExpiredError {
@@ -49,6 +52,12 @@ struct WatchCommand: AsyncParsableCommand {
             if let token { error.message += "; to continue after the last line, add --from \(token)" }
             throw error
         }
+    }
+
+    /// An idle watch writes nothing, so no write would report it.
+    private static var isPipeClosed: Bool {
+        var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+        return StandardOutput.isReaderGone || poll(&output, 1, 0) > 0
     }
 
     private func print(_ update: WatchUpdate, after previous: WatchToken) throws {

@@ -34,6 +34,7 @@ struct LockCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        _ = ProcessTree.inheritedFiles
         guard let lock = try await acquire(cluster.makeClient()) else {
             note("flotilla: another client still holds the lock; raise --wait")
             throw Exit.notFound
@@ -42,6 +43,13 @@ struct LockCommand: AsyncParsableCommand {
         do throws(ChildFailure) { code = try await supervise(under: lock) } catch {
             await lock.release()
             throw error
+        }
+        if code.rawValue == 128 + SIGINT {
+            // A shell stops its script only if the interrupted command dies of the signal.
+            var signals = sigset_t()
+            sigaddset(&signals, SIGINT)
+            pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+            raise(SIGINT)
         }
         throw code
     }
@@ -70,7 +78,7 @@ struct LockCommand: AsyncParsableCommand {
             [LockGuardCommand.name, "\(getpid())", "--"] + command)
         let signals = SignalWatch { number in
             // A terminal sends Ctrl-C to the whole foreground process group.
-            if number != SIGINT || tcgetpgrp(0) != getpgrp() { tree.send(number) }
+            tree.send(number, exceptToGroup: number == SIGINT && tcgetpgrp(0) == getpgrp() ? getpgrp() : nil)
         }
         defer { signals.end() }
         await tree.waitForExit { await lock.waitUntilLost() }

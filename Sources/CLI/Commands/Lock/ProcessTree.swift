@@ -11,6 +11,9 @@ struct ProcessTree: Sendable {
     private static let setChildSubreaper: Int32 = 36
     private static let killRoundsMax: Int = 200
 
+    /// Read it before this process opens any file.
+    static let inheritedFiles: Set<Int32> = Set(numbers(in: "/proc/self/fd").filter { fcntl($0, F_GETFD) == 0 })
+
     private let child: ChildProcess
     private let exit: Occurrence = Occurrence()
 
@@ -18,7 +21,9 @@ struct ProcessTree: Sendable {
         // Orphans then stay descendants of this process. Swift does not import the variadic prctl.
         typealias Prctl = @convention(c) (Int32, UInt, UInt, UInt, UInt) -> Int32
         _ = dlsym(nil, "prctl").map { unsafeBitCast($0, to: Prctl.self)(Self.setChildSubreaper, 1, 0, 0, 0) }
-        child = try ChildProcess(arguments, of: tool, input: 0, output: 1, errors: 2) { [exit] in exit.happen() }
+        var program = tool
+        program.keptFiles = Self.inheritedFiles
+        child = try ChildProcess(arguments, of: program, input: 0, output: 1, errors: 2) { [exit] in exit.happen() }
     }
 
     var exitCode: Int32? { child.exitCode }
@@ -35,9 +40,9 @@ struct ProcessTree: Sendable {
 
     /// Returns the processes that were running.
     @discardableResult
-    func send(_ signal: Int32) -> [Int32] {
+    func send(_ signal: Int32, exceptToGroup group: Int32? = nil) -> [Int32] {
         let all = Self.descendants()
-        for process in all { Glibc.kill(process.id, signal) }
+        for process in all where getpgid(process.id) != group { Glibc.kill(process.id, signal) }
         return all.filter { !$0.isZombie }.map { $0.id }
     }
 
@@ -58,14 +63,17 @@ struct ProcessTree: Sendable {
     }
 
     private static func descendants() -> [Process] {
-        let ids = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
-        var children = Dictionary(grouping: ids.compactMap(process)) { $0.parent }
+        var children = Dictionary(grouping: numbers(in: "/proc").compactMap(process)) { $0.parent }
         var (found, index) = (children.removeValue(forKey: getpid()) ?? [], 0)
         while index < found.count {
             found += children.removeValue(forKey: found[index].id) ?? []
             index += 1
         }
         return found
+    }
+
+    private static func numbers(in directory: String) -> [Int32] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).compactMap { Int32($0) }
     }
 
     private static func process(_ id: Int32) -> Process? {

@@ -22,13 +22,15 @@ struct WatchService: RegistrableRPCService, SpeakingService {
 /// Only the stream's event loop uses it.
 private final class WatchCall: StreamSpeaker, @unchecked Sendable {
     private static let memoryRetryDelay: DispatchTimeInterval = .milliseconds(50)
+    /// After waiting this long for memory, a watcher closes the connection that holds most.
+    private static let memoryWaitMax: DispatchTimeInterval = .seconds(10)
 
     private let hub: WatchHub
     private let account: StreamAccount
     private let caller: Caller
     private var bell: StreamBell?
     private var watcher: Watcher?
-    private var memoryRetry: DispatchTime?
+    private var memoryWait: (since: DispatchTime, retry: DispatchTime)?
     private(set) var status: CallStatus?
 
     init(_ hub: WatchHub, _ account: StreamAccount, from caller: Caller) {
@@ -66,10 +68,14 @@ private final class WatchCall: StreamSpeaker, @unchecked Sendable {
     }
 
     private func hasMemory() -> Bool {
-        guard account.ledger.refuses(account.holder) else { return true }
-        if memoryRetry.map({ $0 <= .now() }) ?? true {
+        let evicts = memoryWait.map { $0.since + Self.memoryWaitMax <= .now() } ?? false
+        guard evicts ? account.ledger.refuses(account.holder) : account.isFull else {
+            memoryWait = nil
+            return true
+        }
+        if memoryWait.map({ $0.retry <= .now() }) ?? true {
             let retry = DispatchTime.now() + Self.memoryRetryDelay
-            memoryRetry = retry
+            memoryWait = (memoryWait?.since ?? .now(), retry)
             DispatchQueue.global().asyncAfter(deadline: retry) { [bell] in bell?.ring() }
         }
         return false
