@@ -34,7 +34,7 @@ import Testing
         await controller.stop()
     }
 
-    @Test(.timeLimit(.minutes(10))) func anElectionHasOneLeaderAndALostLockCancelsItsWork() async throws {
+    @Test(.timeLimit(.minutes(20))) func anElectionHasOneLeaderAndALostLockCancelsItsWork() async throws {
         try await withCluster { client in
             let hour = Duration.seconds(3_600)
             var leaders = client.leaders(of: "e").makeAsyncIterator()

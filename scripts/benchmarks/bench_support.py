@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 ROOT: Path = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests/Acceptance"))
@@ -20,7 +21,7 @@ PAGE: Path = ROOT / "docs/reference/benchmarks.md"
 ENGINES: list[str] = ["rocksdb", "lmdb", "sqlite"]
 YCSB: list[str] = ["ycsb-c", "ycsb-b", "ycsb-a", "ycsb-f", "ycsb-e"]
 COLORS: list[str] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00"]
-Result = dict[str, float]
+Result = dict[str, Any]
 
 
 def positive(text: str) -> int:

@@ -52,6 +52,7 @@ extension ReplicaHost {
     }
 
     /// Loads a received snapshot into unmapped families and hands it to the driver.
+    /// RocksDB moves the files of its own format out of the directory. Other files stay.
     public func install(
         _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String
     ) throws(EngineError) {
