@@ -4,7 +4,8 @@ internal import Keyspace
 /// Fills the feeds with one long poll for each group, whatever the number of watchers.
 extension WatchTable {
     /// After a response with so many changes, the next poll is delayed. Larger pages cost the leader less per change.
-    private static let busyEvents: Int = 16
+    /// The delay itself collects changes, so it lasts until the rate falls below about 2,400 per second.
+    private static let busyEvents: Int = 48
     private static let busyDelay: UInt64 = 20
 
     /// Replaces the polls whose shards have changed. Their responses are ignored.
