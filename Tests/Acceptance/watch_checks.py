@@ -79,7 +79,8 @@ def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
                     leader.start()
                 cluster.wait_settled()
                 require(first.process.poll() is None, first.errors())
-            stop(cluster.nodes)
+            for node in cluster.nodes:
+                node.kill()
             cluster.start()
             cluster.ready()
         writers.verify()
