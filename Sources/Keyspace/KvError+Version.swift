@@ -4,6 +4,11 @@ extension KvError {
         .failedPrecondition, "a watch needs cluster version 4; upgrade every node, then run `flotilla upgrade finalize`"
     )
 
+    /// For a feature that the controller has and the group lacks, as in a group that was just bootstrapped.
+    package static let activationPending: KvError = KvError(
+        .busy,
+        "the group has not activated the controller's cluster version yet; retry, and start any member that is down")
+
     /// Refuses a feature that is newer than the cluster.
     package static func needsFinalize(_ feature: String, version: ClusterVersion, active: ClusterVersion) -> KvError {
         KvError(

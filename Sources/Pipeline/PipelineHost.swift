@@ -51,6 +51,8 @@ package protocol GroupReplica: ClusterPeer {
     var time: GroupTime? { get }
     var space: SpaceAccount { get }
     var activeVersion: ClusterVersion { get }
+    /// A lower bound on the controller's active version, which the group activates by itself.
+    var controllerVersion: ClusterVersion { get }
 
     /// The redirect of a replaced owner or a quarantined copy.
     func fencing(of shard: ShardID?) -> KvError?

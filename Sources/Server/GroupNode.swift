@@ -45,7 +45,8 @@ public final class GroupNode: Sendable {
         let target = MoveTarget(node: node)
         let source = MoveSource(node: node)
         let arrivals = ArrivalLog()
-        let group: LocalGroup = LocalGroup(node: node, source: source, target: target)
+        let group = LocalGroup(
+            node: node, source: source, target: target, controllerVersion: controllers.reportedVersion)
         let host = NodeHost(options, access: node.access, log: node.log) { node.clusterID }
         let pipeline = RequestPipeline(
             host, group: group, routes: group.routes, forwardsByDefault: options.forwardsRequests, work: node.work,

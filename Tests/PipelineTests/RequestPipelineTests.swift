@@ -35,6 +35,14 @@ import Testing
         #expect(node.logged.isEmpty && node.forwarded.isEmpty)
     }
 
+    @Test func aNewGroupDoesNotAskForFinalization() throws {
+        let guarded = KvTransaction([KeyStep([1], .delete())], guards: [KeyGuard([1], .absent, absentSince: 9)])
+        let node = try TestNode(version: .v2)
+        node.controllerVersion = .v3
+        #expect(errors(try node.request(KvRequest(id: 1, .transact(guarded, nil)))).map(\.code) == [.busy])
+        #expect(node.logged.isEmpty)
+    }
+
     @Test func aNewerOptionIsRefused() throws {
         let guarded = KvTransaction([KeyStep([1], .delete())], guards: [KeyGuard([1], .absent, absentSince: 9)])
         let node = try TestNode(version: .v2)

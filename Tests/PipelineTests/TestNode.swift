@@ -24,7 +24,8 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
     var (isLeader, canRunScripts) = (true, true)
     let space = SpaceAccount(id: ReplicaID(1))
     var knownVersion: ClusterVersion
-    let activeVersion: ClusterVersion
+    var activeVersion: ClusterVersion
+    var controllerVersion = ClusterVersion.v2
     var confirmsScripts = true
     var losses: [String] = []
     var knowsLeader = true
@@ -68,11 +69,16 @@ final class TestNode: PipelineHost, GroupReplica, ScriptInterpreter, @unchecked 
         storage = try GroupStorage.open(
             layout, machine: GroupMachine(historyObserver: HistorySignal()), in: engine.snapshot()
         ).storage
-        try apply(GroupCommand.activateVersion(.init(version, prepared: [member.incarnation])).encoded)
+        try activate(version)
         for shard: ShardID in [0, 1] {
             try apply(GroupCommand.adopt(.init(shard: shard, epoch: 1), shardCount: 2).encoded)
         }
         adopt(owner: 7, number: 1)
+    }
+
+    func activate(_ version: ClusterVersion) throws {
+        try apply(GroupCommand.activateVersion(.init(version, prepared: [.init(high: 1, low: 1)])).encoded)
+        activeVersion = version
     }
 
     func adopt(owner: GroupID, number: UInt64) {

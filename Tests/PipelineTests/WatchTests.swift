@@ -248,6 +248,16 @@ private final class TestWatch: @unchecked Sendable {
         #expect(try rig.open().error()?.code == .noSpace)
     }
 
+    @Test func aWatchWaitsUntilANewGroupHasTheControllersVersion() throws {
+        let rig = try Rig(version: .v2)
+        rig.node.controllerVersion = .v4
+        let watch = rig.open()
+        #expect(try watch.error() == nil && watch.updates.isEmpty)
+        try rig.node.activate(.v4)
+        try rig.node.runTimers(milliseconds: 3_000)
+        #expect(try watch.error() == nil && !watch.updates.isEmpty)
+    }
+
     @Test func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
         let rig = try Rig { $0.watchersMax = 1 }
         for number in 0..<WatchRegistration.prefixesMax { try rig.started(.prefix("\(number)")).close() }

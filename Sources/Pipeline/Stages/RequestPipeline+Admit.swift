@@ -54,7 +54,7 @@ extension RequestPipeline {
         }
         // A replica without a leader, such as a new one, may not know the cluster's version yet.
         if let group, !group.isLeader, case let outage = group.notLeader(), outage.code != .notLeader { return outage }
-        return error
+        return transaction.versionError(at: group?.controllerVersion ?? oldest) == nil ? .activationPending : error
     }
 
     private func checkVersion(_ request: Request) -> KvError? {

@@ -13,6 +13,7 @@ extension RequestPipeline {
     func read(_ query: HistoryQuery, for request: Request, _ reader: GroupReader) throws(EngineError) {
         guard let group else { return }
         if !supports(.watch), case let active = group.activeVersion, !active.supports(.watch) {
+            if group.controllerVersion.supports(.watch) { return reroute(request, after: .activationPending) }
             let error = KvError.needsFinalize(
                 ClusterFeature.watch.name, version: ClusterFeature.watch.version, active: active)
             // The forwarding node would retry a failed precondition.

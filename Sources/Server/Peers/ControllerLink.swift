@@ -13,6 +13,8 @@ final class ControllerLink: Sendable {
     private let startupAddresses: [String]
     private let caller: LeaderCaller
     private let leader = Mutex<String?>(nil)
+    /// The highest active version that the controller has reported. A new node learns it before its bootstrap.
+    let reportedVersion: CachedVersion = CachedVersion()
 
     init(_ addresses: [String], learned: [String], security: OutgoingSecurity) {
         var known: ControllerPlaces = ControllerPlaces(addresses)
@@ -50,7 +52,10 @@ final class ControllerLink: Sendable {
 
     /// The identity of the cluster; `nil` if no controller says so.
     func clusterID() async -> [UInt8]? {
-        try? await call { try await $0.cluster(Flotilla_V1_ClusterRequest(), options: $1) }.clusterID.array
+        guard let response = try? await call({ try await $0.cluster(Flotilla_V1_ClusterRequest(), options: $1) })
+        else { return nil }
+        reportedVersion.raise(to: ClusterVersion(reported: response.activeVersion))
+        return response.clusterID.array
     }
 
     /// The controller's active version; `nil` if no controller of this cluster responds.
@@ -58,7 +63,9 @@ final class ControllerLink: Sendable {
         guard let response = try? await call({ try await $0.cluster(Flotilla_V1_ClusterRequest(), options: $1) }),
             response.clusterID.array == clusterID
         else { return nil }
-        return ClusterVersion(reported: response.activeVersion)
+        let version = ClusterVersion(reported: response.activeVersion)
+        reportedVersion.raise(to: version)
+        return version
     }
 
     /// The identity of the cluster, if a controller says so at once.

@@ -19,9 +19,11 @@ final class LocalGroup: GroupReplica {
     let layout: GroupLayout
     let space: SpaceAccount
     private let (metrics, fence, integrity): (NodeMetrics, NodeFence, ReplicaIntegrity)
+    private let reportedVersion: CachedVersion
     private let scriptThreads: (writing: ScriptThread, reading: ScriptThread) = (ScriptThread(), ScriptThread())
 
-    init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget) {
+    init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget, controllerVersion: CachedVersion) {
+        reportedVersion = controllerVersion
         (self.node, self.source, self.target) = (node, source, target)
         (layout, metrics, fence, integrity) = (node.layout, node.metrics, node.fence, node.integrity)
         space = node.space.account
@@ -34,6 +36,7 @@ final class LocalGroup: GroupReplica {
     var time: GroupTime? { node.host?.time }
     var knownVersion: ClusterVersion { node.knownVersion }
     var activeVersion: ClusterVersion { (try? node.activeVersion()) ?? knownVersion }
+    var controllerVersion: ClusterVersion { reportedVersion.value }
     var mayThrottle: Bool { source.maySlow }
 
     func notLeader() -> KvError { node.notLeader() }

@@ -50,14 +50,21 @@ extension VersionActivator where Machine == ControllerMachine {
 
     /// Activates the newest version that all initial members support. Call it before the first shard map.
     func activateInitialVersion() async {
-        let deadline: Milliseconds = HostClock.monotonic() + Self.bootstrapTimeout
+        // The timeout counts from the first failure, so that a stalled process does not give up without trying.
+        var firstFailure: Milliseconds?
+        func retry() -> Milliseconds? {
+            let now = HostClock.monotonic()
+            let since = firstFailure ?? now
+            firstFailure = since
+            return now - since < Self.bootstrapTimeout ? Self.retryDelay : nil
+        }
         await node.repeatOnChange {
-            guard node.host?.status.role == .leader, HostClock.monotonic() < deadline else { return nil }
+            guard node.host?.status.role == .leader else { return nil }
             let supported: [ClusterVersion?] = await node.fellows.concurrentMap {
                 await node.identify(node.address(of: $0))?.newestVersion
             }
-            guard !supported.contains(nil) else { return Self.retryDelay }
-            do { try await activate(supported.compactMap { $0 }.reduce(.newest, min)) } catch { return Self.retryDelay }
+            guard !supported.contains(nil) else { return retry() }
+            do { try await activate(supported.compactMap { $0 }.reduce(.newest, min)) } catch { return retry() }
             return nil
         }
     }
@@ -70,7 +77,7 @@ extension VersionActivator where Machine == GroupMachine {
     func require(_ feature: ClusterFeature, ifActiveIn controllers: ControllerLink) async throws {
         guard try !node.activeVersion().supports(feature) else { return }
         guard let version = await controllers.version(of: node.clusterID), !version.supports(feature) else {
-            throw KvError(.busy, "the group has not activated the controller's cluster version yet")
+            throw KvError.activationPending
         }
     }
 

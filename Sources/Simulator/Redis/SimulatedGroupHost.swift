@@ -26,6 +26,7 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
     var time: GroupTime? { replica.driver.readTime(now: outbox.now) }
     var knownVersion: ClusterVersion { replica.machine.version }
     var activeVersion: ClusterVersion { knownVersion }
+    var controllerVersion: ClusterVersion { knownVersion }
     var mayThrottle: Bool { node.desks.source.brake.isOn }
 
     func fencing(of shard: ShardID?) -> KvError? { fence?.refusal(of: shard) }
