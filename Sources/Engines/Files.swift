@@ -16,9 +16,9 @@ package func directoryEntries(_ path: String) -> [String]? {
 }
 
 /// Bytes that the files of a directory occupy on disk.
-func directoryBytes(_ path: String) -> UInt64 {
+func directoryBytes(_ path: String, suffix: String = "") -> UInt64 {
     var total: UInt64 = 0
-    for name in directoryEntries(path) ?? [] {
+    for name in directoryEntries(path) ?? [] where name.hasSuffix(suffix) {
         var status = stat()
         guard lstat("\(path)/\(name)", &status) == 0 else { continue }
         if status.st_mode & S_IFMT == S_IFDIR {

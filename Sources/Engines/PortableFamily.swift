@@ -95,6 +95,9 @@ public final class PortableFamily {
         return chunk
     }
 
+    /// Frees all chunks. A later read loads them again.
+    package func releaseChunks() { (held, cacheBytesMax) = (nil, 0) }
+
     private func trimCache() {
         while cachedBytes > cacheBytesMax, let file = cached.keys.randomElement() {
             cachedBytes -= cached.removeValue(forKey: file)?.bytes.count ?? 0

@@ -21,7 +21,7 @@
             var poison: String?
         }
 
-        private let path: String
+        let path: String
         private let isReadOnly: Bool
         private let state: Mutex<State>
         private let writer = TurnLock()
@@ -365,7 +365,7 @@
         public func statistics() throws(EngineError) -> EngineStatistics {
             let snapshot = try snapshot()
             defer { snapshot.close() }
-            let reusable = try (snapshot as? LMDBSnapshot)?.freeBytes() ?? 0
+            let reusable = try (snapshot as? LMDBSnapshot)?.pages().freeBytes ?? 0
             return EngineStatistics(
                 storageBytes: directoryBytes(path), reusableBytes: reusable, isStalled: false)
         }

@@ -69,11 +69,11 @@
                 reverse: reverse, contents)
         }
 
-        /// Bytes of pages on LMDB's free list: database 0, whose values are lists of page numbers after their count.
-        func freeBytes() throws(EngineError) -> UInt64 {
+        /// The free list is database 0, whose values are lists of page numbers after their count.
+        func pages() throws(EngineError) -> EngineFiles.Pages {
             var count = 0
             let pageBytes = try visitFreeList { _, pages in count += pages.count / 8 }
-            return UInt64(count * pageBytes)
+            return EngineFiles.Pages(pageBytes: pageBytes, total: environment.pageCount, free: count)
         }
 
         func freeExtents() throws(EngineError) -> FreeExtents {

@@ -38,9 +38,9 @@ extension EngineKind {
 
     /// The engine whose files lie in a directory, told by the one that each of them always has; `nil` if none does.
     public static func found(in directory: String) -> EngineKind? {
-        if fileExists("\(directory)/CURRENT") { return .rocksdb }
-        if fileExists("\(directory)/data.mdb") { return .lmdb }
-        if fileExists("\(directory)/engine.db") { return .sqlite }
-        return nil
+        [.rocksdb, .lmdb, .sqlite].first { fileExists("\(directory)/\($0.dataFileName ?? "CURRENT")") }
     }
+
+    /// The file that holds all rows, or `nil` if there are many.
+    package var dataFileName: String? { self == .lmdb ? "data.mdb" : self == .sqlite ? "engine.db" : nil }
 }

@@ -20,7 +20,7 @@
             var uncovered: UInt64 = 0
         }
 
-        private let path: String
+        let path: String
         private let isReadOnly: Bool
         private let state: Mutex<State>
         /// One writer at a time; reads don't take it.
@@ -103,7 +103,7 @@
             name.hasPrefix("f") ? UInt64(name.dropFirst()) : nil
         }
 
-        private func opened() throws(EngineError) -> (RocksDatabase, FamilyMap<RocksFamily>) {
+        func opened() throws(EngineError) -> (RocksDatabase, FamilyMap<RocksFamily>) {
             let (database, families, poison) = state.withLock { ($0.database, $0.families, $0.poison) }
             guard let database else { throw .closed }
             if let poison { throw .poisoned(poison) }

@@ -21,7 +21,7 @@
             var upcoming: (base: Int64, overlay: Overlay)?
         }
 
-        private let path: String
+        let path: String
         let file: String
         private let isReadOnly: Bool
         private let busyTimeout: Int32
@@ -33,7 +33,7 @@
         private let turns = TurnLock()
         let loadPace = LoadPace()
         private let steps = SQLiteSteps()
-        private let readers: SQLiteReaders
+        let readers: SQLiteReaders
         private let counts = SQLiteCounts()
         let compactor: OverlayCompactor = OverlayCompactor()
         private let fault = SQLiteFault()
@@ -511,13 +511,7 @@
         }
 
         public func statistics() throws(EngineError) -> EngineStatistics {
-            guard !readers.isClosed else { throw .closed }
-            let connection = try readers.take()
-            defer { readers.give(connection) }
-            let free = UInt64(try connection.integer("PRAGMA freelist_count"))
-            let page = UInt64(try connection.integer("PRAGMA page_size"))
-            return EngineStatistics(
-                storageBytes: directoryBytes(path), reusableBytes: free * page, isStalled: false)
+            EngineStatistics(storageBytes: directoryBytes(path), reusableBytes: try pages().freeBytes, isStalled: false)
         }
 
         private func placeJournal() throws(EngineError) {
