@@ -277,7 +277,7 @@ var targets: [Target] = [
         name: "InspectTests",
         dependencies: [
             "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "test-tool",
-            "FlotillaEngineFaults",
+            "FlotillaEngineFaults", "FlotillaInspectCommands",
             "Engines",
             "RaftLog", "FlotillaSharding",
         ],
@@ -517,7 +517,7 @@ if !coreOnly {
             name: "CommandTests",
             dependencies: [
                 "FlotillaBench", "FlotillaClientCommands", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands",
-                argumentParser,
+                "FlotillaInspect", argumentParser,
             ],
             swiftSettings: tests),
     ]

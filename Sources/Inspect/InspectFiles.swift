@@ -1,4 +1,4 @@
-internal import Engines
+package import Engines
 internal import FoundationEssentials
 internal import Glibc
 
@@ -8,6 +8,13 @@ package enum InspectFiles {
     package static func isInside(_ path: String, _ directory: String) -> Bool {
         let (inner, outer) = (resolved(path), resolved(directory))
         return inner == outer || inner.hasPrefix(outer + "/")
+    }
+
+    /// Throws if a file cannot be written, so that a long job fails at its start. Changes nothing.
+    package static func checkWritable(_ path: String) throws(EngineError) {
+        guard directoryEntries(path) == nil else { throw .mismatch("\(path) is a directory; name a file") }
+        let existing = fileExists(path) ? path : URL(fileURLWithPath: path).deletingLastPathComponent().path + "/."
+        guard access(existing, W_OK) == 0 else { throw ioError("creating \(path)") }
     }
 
     /// The path without links, as far as it exists.

@@ -1,4 +1,6 @@
 public import Engines
+internal import FlotillaSharding
+internal import Keyspace
 internal import RaftLog
 
 /// Copies of a stopped node's directory.
@@ -7,6 +9,7 @@ public enum OfflineCopy {
     public struct Progress: Sendable {
         public var families = 0
         public var familiesTotal = 0
+        /// User keys.
         public var keys: UInt64 = 0
         public var bytes: UInt64 = 0
     }
@@ -107,19 +110,24 @@ public enum OfflineCopy {
         let view = try from.snapshot()
         defer { view.close() }
         let families = try from.families()
-        if source.identity.hasJoined == true,
-            let layout = try FamilyTable.layout(of: source.identity.groupId, in: view),
-            let quarantine = try Quarantine(layout, in: view)
-        {
+        let layout =
+            source.identity.hasJoined == true ? try FamilyTable.layout(of: source.identity.groupId, in: view) : nil
+        if let layout, let quarantine = try Quarantine(layout, in: view) {
             view.close()
             try to.close()
             try from.close()
             throw quarantine.refusal(for: source.path, remedy: "start the node and wait for the repair, or replace it")
         }
         var copied = Progress(familiesTotal: families.count)
+        var shards: Set<FamilyID> = []
+        if let layout {
+            let named = try GroupStorageRows.load(layout, in: view).families
+            shards = Set(named.filter { ShardRecord.shard(ofFamily: $0.key) != nil }.values)
+        }
         for family in families {
             let staging = try target.staging.make("family")
             let manifest = try from.export(family, from: view, format: ChunkFormat.portable, to: staging)
+            if shards.contains(family) { copied.keys += try manifest.userKeyCount(in: staging) }
             try to.createFamily(family)
             try to.ingest(manifest, from: staging, into: family)
             target.staging.remove(staging)
@@ -131,7 +139,6 @@ public enum OfflineCopy {
                     place: "\(target.enginePath): \(family) reads as \(hash), but \(manifest.contentHash) was written")
             }
             copied.families += 1
-            copied.keys += manifest.keys
             copied.bytes += manifest.bytes
             progress(copied)
         }

@@ -35,6 +35,7 @@ import gateway_checks  # noqa: F401
 import grpc_standard_checks  # noqa: F401
 import grpcurl_checks  # noqa: F401
 import health_checks  # noqa: F401
+import inspect_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401

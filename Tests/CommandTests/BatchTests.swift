@@ -1,4 +1,5 @@
 import FlotillaClientCommands
+import FlotillaInspect
 import Keyspace
 import Testing
 

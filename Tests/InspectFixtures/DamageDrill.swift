@@ -149,7 +149,7 @@ public struct DamageDrill: Sendable {
             if verified.output.contains("made no progress") { report.silent += 1 }
         case .exited(0):
             if subject.isSealed { fail("verify called it good", verified) }
-            if inspected.end == .exited(0), inspected.output == before {
+            if inspected.end == .exited(0), Self.contents(inspected.output) == Self.contents(before) {
                 report.unharmed += 1
             } else {
                 report.unnoticed += 1
@@ -160,6 +160,13 @@ public struct DamageDrill: Sendable {
             if subject.isSealed { fail("verify refused it instead of finding damage", verified) }
         default: break
         }
+    }
+
+    /// An `inspect` report without the sizes of the files, which harmless damage changes.
+    private static func contents(_ report: String) -> [Substring] {
+        let lines = report.split(separator: "\n")
+        let head = lines.prefix { !$0.hasPrefix("  \"storage\"") }
+        return head + Array(lines[head.endIndex...].drop { !$0.hasPrefix("  }") })
     }
 
     // MARK: - Processes

@@ -18,6 +18,10 @@ import Testing
         ("verify-snapshot", ["verify", "SNAPSHOT"]),
         ("verify-snapshot-json", ["verify", "SNAPSHOT", "-w", "json"]),
         ("keys", ["keys", "SNAPSHOT", "--limit", "5"]),
+        ("keys-size", ["keys", "NODE", "--pattern", "large*", "--size", "--ttl"]),
+        ("usage", ["usage", "SNAPSHOT", "--separators", " "]),
+        ("usage-since", ["usage", "NODE", "--since", "OTHER", "--separators", " "]),
+        ("usage-json", ["usage", "NODE", "--since", "OTHER", "--separators", " ", "--top", "1", "-w", "json"]),
         ("keys-hex", ["keys", "SNAPSHOT", "--shard", "1", "--limit", "2", "--hex"]),
         ("keys-json", ["keys", "NODE", "--shard", "1", "--limit", "2", "-w", "json"]),
         ("get", ["get", "SNAPSHOT", "session 1"]),
@@ -52,6 +56,11 @@ import Testing
                 if !outcome.notes.isEmpty { text += "(notes)\n\(outcome.notes)" }
                 text += "(exit \(outcome.code))\n"
                 for (word, path) in places { text = text.replacingOccurrences(of: path, with: word) }
+                // These figures depend on the file system and the page size.
+                text = text.replacingOccurrences(
+                    of:
+                        #"(?m)^(disk |PAGES |in use |free | *"(diskBytes|reclaimableBytes|pageBytes|free|total)" : ).*$"#,
+                    with: "$1…", options: .regularExpression)
                 let file = folder.appendingPathComponent("\(name).txt")
                 if rewrites { try Data(text.utf8).write(to: file) }
                 let golden = try? String(contentsOf: file, encoding: .utf8)

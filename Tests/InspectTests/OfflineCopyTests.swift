@@ -12,7 +12,7 @@ import Testing
         try withNode(from) { root, path in
             let (identity, copied) = try OfflineCopy.convert(from: path, to: "\(root)/new", engine: to)
             #expect(identity.engine == to && identity.incarnation == incarnation && identity.clusterId == "c1")
-            #expect(copied.keys == 301 && copied.families == 2)
+            #expect(copied.keys == 0 && copied.families == 2, "only the rows of shards are keys")
             let node = try open("\(root)/new", to)
             let engine = try node.openEngine()
             #expect(try rows(engine) == 300)

@@ -62,6 +62,8 @@ struct ArchiveSummary: Encodable {
     var path: String
     var groups: [GroupID]
     var keys: UInt64
+    /// Includes elements, indexes and sessions.
+    var rows: UInt64
     var fileBytes: UInt64
     var config: UInt64?
     var served: [Served]?
@@ -72,13 +74,14 @@ struct ArchiveSummary: Encodable {
     private var titles: String
 
     private enum CodingKeys: String, CodingKey {
-        case path, groups, keys, fileBytes, config, served, bytesPulled, bytesReused, familiesReused
+        case path, groups, keys, rows, fileBytes, config, served, bytesPulled, bytesReused, familiesReused
     }
 
-    init(path: String, _ manifest: ArchiveManifest, _ progress: PullProgress? = nil) {
+    init(path: String, _ manifest: ArchiveManifest, _ progress: PullProgress? = nil) throws {
         self.path = path
         groups = manifest.groups.map(\.gid)
-        keys = manifest.keys
+        keys = try reportEngine { () throws(EngineError) in try Archive(path).userKeyCount() }
+        rows = manifest.keys
         fileBytes = manifest.fileBytes
         titles = manifest.groups.map { group in
             guard let role = group.servedAs else { return "\(group.title) at \(group.appliedIndex)" }
@@ -99,7 +102,7 @@ struct ArchiveSummary: Encodable {
     func write(asJSON: Bool) throws {
         let text =
             asJSON
-            ? try JSONText.pretty(self) : "\(path): \(titles); \(keys) records, \(humanBytes(fileBytes))\n"
+            ? try JSONText.pretty(self) : "\(path): \(titles); \(keys) keys, \(humanBytes(fileBytes))\n"
         try StandardOutput.confirm(Array(text.utf8))
     }
 }

@@ -74,7 +74,7 @@ package struct NewClusterOptions: ParsableArguments {
         if isTerminal { note("") }
         let lines = [
             "\(out): \(done.nodes) nodes of cluster \(BytesText.hex(plan.clusterID)), config "
-                + "\(plan.map.number); \(done.keys) keys, \(humanBytes(done.bytes)); content hashes agree",
+                + "\(plan.map.number); \(done.keys) keys, \(humanBytes(done.bytes)) on all nodes; content hashes agree",
             "Start them with:",
         ]
         try StandardOutput.confirm(

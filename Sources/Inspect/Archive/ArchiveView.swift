@@ -13,15 +13,23 @@ public final class ArchiveView: ReadView {
     private let meta: [(key: [UInt8], value: [UInt8])]
     private let families: [FamilyID: PortableFamily]
 
-    /// The family whose collections are being read. Their elements are not stored in key order.
-    private var caching: PortableFamily?
+    private let current: CurrentFamily
 
+    /// The only family that keeps chunks in memory. The views of one store share it.
+    final class CurrentFamily {
+        fileprivate var family: PortableFamily? { didSet { if oldValue !== family { oldValue?.releaseChunks() } } }
+    }
+
+    /// For reading collections, whose elements are not stored in key order.
     private static let cacheBytes: Int = 64 << 20
     private static let log = FamilyID(2)
     private static let metaFamily = FamilyID(3)
     private static let firstFamily: UInt64 = 16
 
-    init(_ archive: Archive, _ group: ArchiveManifest.Group) throws(EngineError) {
+    init(_ archive: Archive, _ group: ArchiveManifest.Group, _ current: CurrentFamily = CurrentFamily())
+        throws(EngineError)
+    {
+        self.current = current
         layout = GroupLayout(gid: group.gid, log: Self.log, meta: Self.metaFamily)
         header = try archive.header(of: group)
         var numbers: [FamilyID] = []
@@ -55,11 +63,7 @@ public final class ArchiveView: ReadView {
             let rows = Array(meta[first..<max(first, end)])
             return RowsCursor(reverse ? rows.reversed() : rows, contents)
         default:
-            if lower.count > 1, lower[0] == KeyRows.element, caching !== families[family] {
-                caching?.cacheBytesMax = 0
-                caching = families[family]
-                caching?.cacheBytesMax = Self.cacheBytes
-            }
+            if lower.count > 1, lower[0] == KeyRows.element { try portable(family).cacheBytesMax = Self.cacheBytes }
             return try portable(family).cursor(lower: lower, upper: upper, reverse: reverse, reading: contents)
         }
     }
@@ -76,6 +80,7 @@ public final class ArchiveView: ReadView {
 
     private func portable(_ family: FamilyID) throws(EngineError) -> PortableFamily {
         guard let found = families[family] else { throw .familyMissing(family) }
+        current.family = found
         return found
     }
 }

@@ -51,9 +51,10 @@ public final class InspectedStore {
             kind = archive.manifest.kind == .backup ? .backup : .snapshot
             (identity, engineKind, lock, engine, snapshot) = (nil, nil, nil, nil, nil)
             var groups: [InspectedGroup] = []
+            let current = ArchiveView.CurrentFamily()
             for group in archive.manifest.groups {
                 progress.enter("the header of \(group.title)")
-                let view = try archive.view(of: group)
+                let view = try ArchiveView(archive, group, current)
                 groups.append(
                     InspectedGroup(
                         role: group.role, layout: view.layout, view: view, hasLog: false, nodeId: group.nodeId,
@@ -83,6 +84,13 @@ public final class InspectedStore {
                     nodeId: identity?.nodeId, engine: kind)
             }
         }
+    }
+
+    /// The one file that holds a directory's rows, or else the store's own path.
+    package static func dataPath(_ path: String) -> String {
+        guard let place = try? StorePlace(path), case .directory(let kind) = place.kind, let name = kind?.dataFileName
+        else { return path }
+        return "\(place.path)/engine/\(name)"
     }
 
     deinit {

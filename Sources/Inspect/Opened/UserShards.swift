@@ -1,6 +1,6 @@
 internal import Bytes
 public import Engines
-internal import FlotillaDataModel
+package import FlotillaDataModel
 internal import FlotillaSharding
 public import Keyspace
 internal import RaftLog
@@ -23,6 +23,9 @@ public struct UserRecord {
     public var end: UInt64? { KeyRows.end(ofRecord: bytes) }
     /// 0: it was written before there were versions.
     public var version: UInt64 { KeyRows.version(ofRecord: bytes) }
+    package var type: ValueType { KeyRows.type(ofFlags: bytes.first) }
+    /// `nil` for a string.
+    package var elementCount: Int? { type == .string ? nil : KeyRecord(row: Array(bytes)).elementCount }
 }
 
 /// The same for who keeps it.
@@ -47,28 +50,21 @@ public struct UserShard {
         prefix: [UInt8] = [], _ progress: ReadProgress = ReadProgress(),
         _ body: (_ key: UnsafeRawBufferPointer, _ record: UserRecord) -> Bool
     ) throws(EngineError) {
-        let lower = KeyRows.userKey(prefix)
-        try group.scan(family.family, family.name, lower: lower, upper: successor(ofPrefix: lower), progress) {
-            key, record in
-            body(UnsafeRawBufferPointer(rebasing: key.dropFirst()), UserRecord(bytes: record))
-        }
+        try scan(KeyFilter(prefix: prefix), progress, body: body)
     }
 
     /// Like `scan`, but gives collections to `collection`, which may read their elements.
-    public func scan(
-        prefix: [UInt8], _ progress: ReadProgress,
+    package func scan(
+        _ filter: KeyFilter, _ progress: ReadProgress,
         string: (_ key: UnsafeRawBufferPointer, _ record: UserRecord) -> Bool,
         collection: (StoredCollection) -> Bool
     ) throws(EngineError) {
-        let lower: [UInt8] = KeyRows.userKey(prefix)
         var found: StoredCollection?
-        try group.scan(
-            family.family, family.name, lower: lower, upper: successor(ofPrefix: lower), progress,
-            afterRow: { found.map(collection) ?? true },
-            { row, record in
-                let key: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: row.dropFirst())
-                found = StoredCollection(key, row: record, in: self)
-                return found != nil || string(key, UserRecord(bytes: record))
+        try scan(
+            filter, progress, afterRow: { found.take().map(collection) ?? true },
+            body: { key, record in
+                found = StoredCollection(key, row: record.bytes, in: self)
+                return found != nil || string(key, record)
             })
     }
 
@@ -127,6 +123,22 @@ extension InspectedStore {
             }
         }
         return nil
+    }
+
+    /// The shards of the cluster that the store, or one of its groups, does not hold.
+    package func missingShards(_ gid: GroupID?) throws(EngineError) -> Set<Int> {
+        var missing = Set(0..<(try shardCount() ?? 0))
+        for group in try groups(gid) where !group.isController {
+            for (shard, record) in try group.reader.records() where record.state != .gone {
+                missing.remove(shard.index)
+            }
+        }
+        return missing
+    }
+
+    /// The Unix milliseconds from which a shard's TTLs count: an archive's creation, or a directory's last entry.
+    package func time(of shard: UserShard) throws(EngineError) -> UInt64 {
+        max(try shard.group.reader.time(of: shard.shard), archive?.manifest.createdAtMs ?? 0)
     }
 
     /// What a key has, and the shard that has it.

@@ -5,7 +5,7 @@ internal import RaftLog
 
 /// What one full read of a shard's family finds in it.
 public struct ShardContents: Encodable, Sendable {
-    /// A key and how large its value is.
+    /// A key and the size of its value, including elements.
     public struct Sized: Encodable, Sendable, Equatable {
         public var key: [UInt8]
         public var bytes: Int
@@ -41,11 +41,12 @@ public struct ShardContents: Encodable, Sendable {
         try container.encode(biggest, "biggest")
     }
 
-    /// Reads the whole family; memory doesn't grow with it.
+    /// Reads the whole family, and adds its rows to `summary`.
     static func read(
-        _ family: InspectedGroup.ShardFamily, of group: InspectedGroup, biggest: Int, _ progress: ReadProgress
+        _ family: InspectedGroup.ShardFamily, of group: InspectedGroup, biggest: Int, summary: KeySummaryBuilder?,
+        _ progress: ReadProgress
     ) throws(EngineError) -> ShardContents {
-        let tally = Tally(biggest: biggest)
+        let tally = Tally(biggest: biggest, summary)
         try group.scan(family.family, family.name, progress) { key, value in
             tally.add(key, value)
             return true
@@ -62,16 +63,22 @@ public struct ShardContents: Encodable, Sendable {
         private var sessions: UInt64 = 0
         private var minKey: [UInt8]?
         private let last = KeyBuffer()
-        private var biggest: Biggest
+        private var biggest: LargestItems<Sized>
+        private var elements: ElementSizes = ElementSizes()
+        private let summary: KeySummaryBuilder?
 
-        init(biggest: Int) { self.biggest = Biggest(limit: biggest) }
+        init(biggest: Int, _ summary: KeySummaryBuilder?) {
+            (self.biggest, self.summary) = (LargestItems(limit: biggest), summary)
+        }
 
         func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
             guard key.first == KeyRows.user else {
                 if key.first == KeyRows.element {
                     bytes += UInt64(key.count + value.count)
                     content.add(key: key, value: value)
+                    elements.add(row: key, valueBytes: value.count)
                 }
+                summary?.addRow(kind: key.first, bytes: key.count + value.count)
                 if key.first == ShardRows.session { sessions += 1 }
                 internalRows.add(key: key, value: value)
                 return
@@ -80,9 +87,11 @@ public struct ShardContents: Encodable, Sendable {
             if minKey == nil { minKey = Array(key.dropFirst()) }
             _ = last.advance(to: key)
             keys += 1
-            let valueBytes = KeyRows.value(ofRecord: value).count
-            bytes += UInt64(key.count - 1 + valueBytes)
-            biggest.add(key, valueBytes)
+            let (name, record) = (UnsafeRawBufferPointer(rebasing: key.dropFirst()), UserRecord(bytes: value))
+            let valueBytes = elements.valueBytes(of: record)
+            bytes += UInt64(name.count + record.value.count)
+            biggest.add(size: valueBytes, Sized(key: Array(name), bytes: valueBytes))
+            summary?.add(name, record, valueBytes: valueBytes)
         }
 
         var contents: ShardContents {
@@ -90,28 +99,7 @@ public struct ShardContents: Encodable, Sendable {
                 keys: keys, bytes: bytes, contentHash: content.description, sessions: sessions,
                 sessionHash: internalRows.description, minKey: minKey,
                 maxKey: last.bytes.map { Array($0.dropFirst()) },
-                biggest: biggest.sorted)
+                biggest: biggest.items)
         }
-    }
-
-    /// The largest values so far: keys and sizes, never the values.
-    private struct Biggest {
-        let limit: Int
-        /// Smallest first; short, so that a sorted array is a heap that reads well.
-        private var held: [Sized] = []
-
-        init(limit: Int) { self.limit = limit }
-
-        mutating func add(_ key: UnsafeRawBufferPointer, _ bytes: Int) {
-            guard limit > 0 else { return }
-            if held.count == limit {
-                guard bytes > held[0].bytes else { return }
-                held.removeFirst()
-            }
-            let place = held.firstIndex { $0.bytes >= bytes } ?? held.count
-            held.insert(Sized(key: Array(key.dropFirst()), bytes: bytes), at: place)
-        }
-
-        var sorted: [Sized] { held.reversed() }
     }
 }

@@ -1,4 +1,5 @@
 public import Engines
+internal import FlotillaAuth
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -16,27 +17,51 @@ extension StoreReport {
         public init() {}
     }
 
-    /// Reads a store. Memory doesn't grow with what it holds.
+    /// Reads a store, one shard at a time.
     public static func read(
         _ store: InspectedStore, _ options: Options = Options(), _ progress: ReadProgress = ReadProgress()
     ) throws(EngineError) -> StoreReport {
         var groups: [GroupReport] = []
+        let builder = KeySummaryBuilder()
+        let readsKeys = try store.groups(options.gid).contains { !$0.isController } && options.readsContents
+        var selection = RecordSelection()
+        selection.gid = options.gid
+        let current = readsKeys ? try store.userShards(selection) : []
         for group in try store.groups(options.gid) {
-            groups.append(try GroupReport.read(group, options, progress))
+            var contents: [ShardID: ShardContents] = [:]
+            for family in readsKeys ? try group.shardFamilies() : [] {
+                let shard = current.first { $0.shard == family.shard && $0.group.gid == group.gid }
+                if let shard { builder.begin(shard.shard, at: try store.time(of: shard)) }
+                contents[family.shard] = try ShardContents.read(
+                    family, of: group, biggest: options.biggest, summary: shard == nil ? nil : builder, progress)
+            }
+            groups.append(try GroupReport.read(group, contents, progress))
         }
         let manifest = store.archive?.manifest
-        return StoreReport(
+        var report = StoreReport(
             path: store.path, kind: store.kind, isSealed: store.isSealed,
             format: manifest?.format ?? store.identity?.format, clusterId: try store.clusterId(),
             engine: store.engineKind, createdAtMs: manifest?.createdAtMs, madeBy: manifest?.madeBy,
             configNumber: manifest?.configNumber, incarnation: store.identity?.incarnation,
             isCopy: store.identity.map { $0.isCopy == true }, movedTo: store.identity?.movedTo, groups: groups)
+        if readsKeys { report.summary = builder.finish(held: report.heldShards) }
+        // The controller comes first, and has the newest users.
+        if let group = store.groups.first {
+            let policy = try AuthPolicy(row: AuthPolicy.row(of: group.layout, in: group.view))
+            (report.users, report.isAuthEnabled) = (policy.users.keys.sorted(), policy.isEnabled)
+        }
+        do { report.storage = try StorageReport(store, readsRows: options.readsContents, progress) } catch {
+            // The rest of the report helps to choose a replica for a recovery.
+            report.warnings = ["cannot measure \(InspectedStore.dataPath(store.path)): \(error)"]
+        }
+        report.warnings += report.findWarnings(in: store)
+        return report
     }
 }
 
 extension GroupReport {
     static func read(
-        _ group: InspectedGroup, _ options: StoreReport.Options, _ progress: ReadProgress
+        _ group: InspectedGroup, _ contents: [ShardID: ShardContents], _ progress: ReadProgress
     ) throws(EngineError) -> GroupReport {
         progress.enter("the tables of \(group.title)")
         let rows = try group.rows()
@@ -58,7 +83,7 @@ extension GroupReport {
         if group.isController {
             report.map = try map(of: group, progress)
         } else {
-            try report.readShards(group, options, progress)
+            try report.readShards(group, contents)
         }
         return report
     }
@@ -80,19 +105,11 @@ extension GroupReport {
         return range
     }
 
-    private mutating func readShards(
-        _ group: InspectedGroup, _ options: StoreReport.Options, _ progress: ReadProgress
-    ) throws(EngineError) {
+    private mutating func readShards(_ group: InspectedGroup, _ contents: [ShardID: ShardContents]) throws(EngineError)
+    {
         let reader = group.reader
         shardCount = try group.shardCount()
         logTimeMs = try reader.logTime()
-        var contents: [ShardID: ShardContents] = [:]
-        if options.readsContents {
-            for family in try group.shardFamilies() {
-                contents[family.shard] = try ShardContents.read(
-                    family, of: group, biggest: options.biggest, progress)
-            }
-        }
         shards = try reader.records().sorted { $0.key < $1.key }.map { shard, record in
             var row = ShardReport(
                 shard: shard, state: "serving", epoch: record.epoch,

@@ -22,6 +22,12 @@ public struct StoreReport: Encodable, Sendable {
     public var isCopy: Bool?
     public var movedTo: String?
     public var groups: [GroupReport]
+    /// `nil` for a controller, and if no rows were read.
+    package var summary: KeySummary?
+    package var users: [String]?
+    package var isAuthEnabled: Bool?
+    package var storage: StorageReport?
+    package var warnings: [String] = []
 }
 
 /// One group of a store.

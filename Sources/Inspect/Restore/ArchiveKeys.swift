@@ -28,8 +28,8 @@ public final class ArchiveKeys {
         /// The first page of a collection, whose `value` is its metadata.
         public var page: CollectionPage?
 
-        /// Bytes of key and value.
-        public var bytes: Int { position.key.count + value.count }
+        /// Bytes of key, value and elements.
+        public let bytes: Int
     }
 
     /// What a reading of all keys has found.
@@ -57,6 +57,7 @@ public final class ArchiveKeys {
     private var cursor: (any Cursor)?
     /// The shard that is read, by its place in `shards`.
     private var place = 0
+    private var elements: (place: Int, sizes: ElementSizes) = (-1, ElementSizes())
 
     /// Opens an archive; `prefix` chooses among its keys. A directory is refused: nothing vouches for its rows.
     public convenience init(_ path: String, prefix: [UInt8] = []) throws(EngineError) {
@@ -103,13 +104,9 @@ public final class ArchiveKeys {
     ) throws(EngineError) -> Measure {
         var measure = Measure()
         for shard in shards {
-            // Verifies the chunks that hold elements.
-            try shard.group.scan(
-                shard.family.family, shard.family.name, lower: [KeyRows.element], upper: [KeyRows.element + 1], progress
-            ) { _, _ in true }
-            try shard.scan(prefix: prefix, progress) { key, record in
+            try shard.scanSizes(KeyFilter(prefix: prefix), progress) { key, _, valueBytes in
                 measure.keys += 1
-                measure.bytes += UInt64(key.count + record.value.count)
+                measure.bytes += UInt64(key.count + valueBytes)
                 measure.longestKey = max(measure.longestKey, key.count)
                 if key.count > keyBytesMax {
                     measure.longKeys += 1
@@ -146,6 +143,7 @@ public final class ArchiveKeys {
     public func next() throws(EngineError) -> Record? {
         while place < shards.count {
             let shard = shards[place]
+            if elements.place != place { elements = (place, try shard.elementSizes(ReadProgress())) }
             let cursor: any Cursor
             if let open = self.cursor { cursor = open } else { cursor = try shard.cursor(prefix: prefix, from: prefix) }
             self.cursor = cursor
@@ -154,7 +152,8 @@ public final class ArchiveKeys {
                 collection = StoredCollection(key.dropFirst(), row: record, in: shard)
                 return Record(
                     position: Position(shard: shard.shard, key: Array(key.dropFirst())),
-                    value: Array(KeyRows.value(ofRecord: record)), end: KeyRows.end(ofRecord: record))
+                    value: Array(KeyRows.value(ofRecord: record)), end: KeyRows.end(ofRecord: record),
+                    bytes: key.count - 1 + elements.sizes.valueBytes(of: UserRecord(bytes: record)))
             }
             record?.page = try collection?.page()
             if let record { return record }

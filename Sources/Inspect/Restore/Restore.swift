@@ -12,8 +12,9 @@ public enum Restore {
         public var nodesTotal = 0
         public var families = 0
         public var familiesTotal = 0
-        /// Of all nodes together.
+        /// User keys, each counted once.
         public var keys: UInt64 = 0
+        /// The rows of all nodes together.
         public var bytes: UInt64 = 0
     }
 
@@ -48,6 +49,7 @@ public enum Restore {
         for part in backup.groups { parts[part.group.gid] = part }
         var done = Progress(nodesTotal: plan.nodes.count)
         done.familiesTotal = plan.nodes.reduce(0) { $0 + (parts[$1.gid]?.group.families.count ?? 0) }
+        var counted: Set<GroupID> = []
         for node in plan.nodes {
             guard let part = parts[node.gid], let record = plan.records[node.gid] else {
                 throw .mismatch("the plan names group \(node.gid), which the backup lacks")
@@ -62,13 +64,13 @@ public enum Restore {
             let engine = try made.makeEngine()
             try load(part, of: backup, record, plan.map, into: engine) { manifest in
                 done.families += 1
-                done.keys += manifest.keys
                 done.bytes += manifest.bytes
                 progress(done)
             }
             try engine.close()
             try made.seal()
             done.nodes += 1
+            if counted.insert(node.gid).inserted { done.keys += try backup.archive.userKeyCount(of: part.group) }
             progress(done)
         }
         return done

@@ -9,6 +9,7 @@ final class ShardCheck {
     private let shard: ShardID
     private let shardCount: Int
     private let sessionsRecorded: Int
+    private(set) var keys: UInt64 = 0
     private var wrongRows: UInt64 = 0
     private var firstProblem: String?
     /// (token, end) of the session rows and of the rows that say which ends first: the same set.
@@ -29,6 +30,7 @@ final class ShardCheck {
     @inline(__always)
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if key.count > 1, key[0] == KeyRows.user {
+            keys += 1
             let userKey = UnsafeRawBufferPointer(rebasing: key[1...])
             if Slot.shard(of: userKey, shardCount: shardCount) == shard, KeyRows.isEndlessRecord(value),
                 userKey.count <= Limits.keyBytesMax

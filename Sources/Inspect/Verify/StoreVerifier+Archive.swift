@@ -62,6 +62,7 @@ extension StoreVerifier {
                 if let problem = tally.difference(from: family.manifest) { throw .corruption(place: problem) }
             }
             if isRead {
+                report.keys += check?.keys ?? 0
                 check?.finish { problem in damage(place, problem) }
             } else if before + 1 == report.damage.count + report.furtherDamage {
                 // The scan ended at the first file that is wrong; others may be.

@@ -115,7 +115,9 @@ extension StoreVerifier {
                     return true
                 }
             }
-            if isRead { check.finish { damage(place, $0) } }
+            guard isRead else { continue }
+            report.keys += check.keys
+            check.finish { damage(place, $0) }
         }
         try attempt("the staged shards of \(group.title)") { () throws(EngineError) in
             for shard in try group.reader.stagedShards() { _ = try group.reader.staged(shard) }

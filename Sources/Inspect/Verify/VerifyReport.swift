@@ -30,6 +30,8 @@ public struct VerifyReport: Codable, Sendable, Equatable {
     public var furtherDamage = 0
     /// What is odd and no damage.
     public var warnings: [Finding] = []
+    /// The user keys of the shards that could be read.
+    public var keys: UInt64 = 0
     /// Read for it: records, and bytes of keys and values.
     public var records: UInt64 = 0
     public var bytes: UInt64 = 0

@@ -2,6 +2,7 @@ import ArgumentParser
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
+internal import FlotillaInspect
 import FlotillaInspectCommands
 internal import Keyspace
 

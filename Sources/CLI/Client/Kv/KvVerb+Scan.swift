@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
+internal import FlotillaInspect
 internal import Keyspace
 
 extension KvVerb {

@@ -39,7 +39,7 @@ public struct DumpCommand: ReadingCommand {
         let hasTypes: Bool = try format == .csv && shards.contains { try $0.hasHadCollections() }
         if format == .csv { try worker.output.write(hasTypes ? "key,value,shard,type\n" : "key,value,shard\n") }
         for shard in shards {
-            try shard.show(selection.prefix, worker) { key, record, buffer in
+            try shard.show(KeyFilter(prefix: selection.prefix), worker) { key, record, buffer in
                 let value = record.value
                 switch format {
                 case .json:

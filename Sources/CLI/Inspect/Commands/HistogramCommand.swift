@@ -5,10 +5,11 @@ internal import FlotillaInspect
 /// `flotilla snapshot histogram`.
 public struct HistogramCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
-        commandName: "histogram", abstract: "Plot the sizes of keys and of values.")
+        commandName: "histogram", abstract: "Plot the sizes of keys, and of values including their elements.")
 
     @OptionGroup var place: PathArgument
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var filtered: FilterOptions
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
     @OptionGroup var limits: ReadingLimits
@@ -19,7 +20,7 @@ public struct HistogramCommand: ReadingCommand {
     }
 
     public init() {}
-    public func validate() throws { _ = try selected.selection(hex) }
+    public func validate() throws { _ = try filtered.filter(selected, hex) }
     public func run() throws { try supervise() }
 
     func read(_ worker: Worker) throws {
@@ -27,9 +28,9 @@ public struct HistogramCommand: ReadingCommand {
         let store = try worker.open(place.path)
         var report = Report()
         for shard in try worker.shards(of: store, selection) {
-            try shard.scan(prefix: selection.prefix, worker.progress) { key, record in
+            try shard.scanSizes(filtered.filter(selected, hex), worker.progress) { key, _, valueBytes in
                 report.keys.add(key.count)
-                report.values.add(record.value.count)
+                report.values.add(valueBytes)
                 return true
             }
         }

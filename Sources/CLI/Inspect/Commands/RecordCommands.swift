@@ -8,6 +8,7 @@ internal import Keyspace
 struct RecordOptions: ParsableArguments {
     @OptionGroup var place: PathArgument
     @OptionGroup var selected: SelectionOptions
+    @OptionGroup var filtered: FilterOptions
     @Option(help: "Maximum number of keys, at least 1 (default: all).") var limit: Int?
     @OptionGroup var hex: HexOption
     @OptionGroup var format: FormatOption
@@ -15,26 +16,8 @@ struct RecordOptions: ParsableArguments {
 
     func validate() throws {
         if let limit { try require("--limit", limit, atLeast: 1) }
-        _ = try selected.selection(hex)
+        _ = try filtered.filter(selected, hex)
     }
-
-    func show(_ worker: Worker, values: Bool) throws {
-        let printer = RecordPrinter(worker, hex: hex, isJSON: format.isJSON, values: values)
-        try printer.show(place.path, try selected.selection(hex), limit: limit)
-    }
-}
-
-/// `flotilla snapshot keys`.
-public struct KeysCommand: ReadingCommand {
-    public static let configuration = CommandConfiguration(
-        commandName: "keys", abstract: "List keys, shard by shard, in order within each.")
-
-    @OptionGroup var options: RecordOptions
-    var limits: ReadingLimits { options.limits }
-
-    public init() {}
-    public func run() throws { try supervise() }
-    func read(_ worker: Worker) throws { try options.show(worker, values: false) }
 }
 
 /// `flotilla snapshot scan`.
@@ -48,60 +31,31 @@ public struct ScanCommand: ReadingCommand {
 
     public init() {}
     public func run() throws { try supervise() }
-    func read(_ worker: Worker) throws { try options.show(worker, values: true) }
-}
 
-/// Prints records one by one.
-private struct RecordPrinter {
-    private let worker: Worker
-    private let hex: HexOption
-    private let isJSON: Bool
-    private let values: Bool
-
-    init(_ worker: Worker, hex: HexOption, isJSON: Bool, values: Bool) {
-        self.worker = worker
-        self.hex = hex
-        self.isJSON = isJSON
-        self.values = values
-    }
-
-    func show(_ path: String, _ selection: RecordSelection, limit: Int?) throws {
-        let store = try worker.open(path)
-        var left = limit ?? .max
-        for shard in try worker.shards(of: store, selection) where left > 0 {
-            /// Without a record, it prints only the key.
-            func append(_ key: UnsafeRawBufferPointer, _ record: UserRecord?, to buffer: inout [UInt8]) {
+    func read(_ worker: Worker) throws {
+        let (hex, isJSON) = (options.hex, options.format.isJSON)
+        let filter = try options.filtered.filter(options.selected, hex)
+        let store = try worker.open(options.place.path)
+        var left = options.limit ?? .max
+        for shard in try worker.shards(of: store, options.selected.selection(hex)) where left > 0 {
+            try shard.show(filter, worker) { key, record, buffer in
                 if isJSON {
-                    buffer.append(contentsOf: "{\"group\":\(shard.group.gid),".utf8)
+                    buffer += "{\"group\":\(shard.group.gid),".utf8
                     JSONText.append("key", key, to: &buffer)
-                    buffer.append(contentsOf: ",\"shard\":\(shard.shard)".utf8)
-                    if let record {
-                        buffer.append(UInt8(ascii: ","))
-                        JSONText.append("value", record.value, to: &buffer)
-                        if let end = record.end { buffer.append(contentsOf: ",\"endMs\":\(end)".utf8) }
-                        buffer.append(contentsOf: ",\"version\":\(record.version)".utf8)
-                    }
-                    buffer.append(contentsOf: "}\n".utf8)
+                    buffer += ",\"shard\":\(shard.shard),".utf8
+                    JSONText.append("value", record.value, to: &buffer)
+                    if let end = record.end { buffer += ",\"endMs\":\(end)".utf8 }
+                    buffer += ",\"version\":\(record.version)}".utf8
                 } else {
                     hex.append(key, to: &buffer)
-                    if let record {
-                        buffer.append(UInt8(ascii: "\t"))
-                        hex.append(record.value, to: &buffer)
-                    }
-                    buffer.append(10)
+                    buffer.append(UInt8(ascii: "\t"))
+                    hex.append(record.value, to: &buffer)
                 }
-            }
-            try shard.show(selection.prefix, worker) { key, record, buffer in
-                append(key, values ? record : nil, to: &buffer)
+                buffer.append(10)
                 left -= 1
                 return left > 0
             } collection: { collection in
-                if values {
-                    try collection.show(in: shard, worker, hex: hex, isJSON: isJSON, withKey: true)
-                } else {
-                    try worker.output.write { buffer in collection.key.withUnsafeBytes { append($0, nil, to: &buffer) }
-                    }
-                }
+                try collection.show(in: shard, worker, hex: hex, isJSON: isJSON, withKey: true)
                 left -= 1
                 return left > 0
             }
@@ -112,12 +66,12 @@ private struct RecordPrinter {
 extension UserShard {
     /// Writes something for each record into the output, until `body` returns false.
     func show(
-        _ prefix: [UInt8], _ worker: Worker,
+        _ filter: KeyFilter, _ worker: Worker,
         _ body: (_ key: UnsafeRawBufferPointer, _ record: UserRecord, _ buffer: inout [UInt8]) -> Bool,
         collection: (StoredCollection) throws -> Bool
     ) throws {
         var failure: (any Error)?
-        try scan(prefix: prefix, worker.progress) { key, record in
+        try scan(filter, worker.progress) { key, record in
             var goesOn = true
             do { try worker.output.write { goesOn = body(key, record, &$0) } } catch {
                 failure = error

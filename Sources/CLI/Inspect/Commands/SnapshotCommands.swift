@@ -4,7 +4,8 @@ public import ArgumentParser
 public enum SnapshotCommands {
     /// Subcommands of `flotilla snapshot`.
     public static let all: [any ParsableCommand.Type] = [
-        InspectCommand.self, VerifyCommand.self, KeysCommand.self, GetCommand.self, ScanCommand.self, DumpCommand.self,
+        InspectCommand.self, UsageCommand.self, VerifyCommand.self, KeysCommand.self, GetCommand.self, ScanCommand.self,
+        DumpCommand.self,
         LogCommand.self, HistogramCommand.self, DiffCommand.self,
     ]
 }

@@ -67,6 +67,9 @@ public struct VerifyCommand: ReadingCommand {
     private func show(_ report: VerifyReport) throws {
         let text = format.isJSON ? try JSONText.pretty(report) : Self.text(report)
         try StandardOutput.write(text)
+        if report.verdict == .damaged, case let file = InspectedStore.dataPath(report.path), file != report.path {
+            note("flotilla: the rows are in \(file)")
+        }
         if report.verdict == .unsealed {
             note(
                 """
@@ -81,7 +84,7 @@ public struct VerifyCommand: ReadingCommand {
         for finding in report.damage { text += "damaged  \(finding.place): \(finding.problem)\n" }
         if report.furtherDamage > 0 { text += "damaged  and \(report.furtherDamage) more findings\n" }
         for finding in report.warnings { text += "warning  \(finding.place): \(finding.problem)\n" }
-        let read = "\(report.records) records, \(humanBytes(report.bytes)) read"
+        let read = "\(report.keys) keys, \(humanBytes(report.bytes)) read"
         switch report.verdict {
         case .good: text += "\(report.path): good; \(read)\n"
         case .unsealed: text += "\(report.path): readable, not sealed; \(read)\n"

@@ -8,6 +8,10 @@ struct HexOption: ParsableArguments {
     /// Bytes for a table.
     func text(_ bytes: some Sequence<UInt8>) -> String { hex ? BytesText.hex(bytes) : BytesText.escaped(bytes) }
 
+    func text(_ bytes: [UInt8], cutAt count: Int) -> String {
+        text(bytes.prefix(count)) + (bytes.count > count ? "…" : "")
+    }
+
     func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {
         if hex { BytesText.hex(bytes, into: &buffer) } else { BytesText.escape(bytes, into: &buffer) }
     }

@@ -8,7 +8,7 @@ final class ProgressBar {
     private let bar = TerminalBar()
 
     func show(_ progress: ReadProgress) {
-        show("\(humanBytes(progress.bytes)), \(progress.records) records  \(progress.stage)", done: progress.bytes)
+        show("\(humanBytes(progress.bytes))  \(progress.stage)", done: progress.bytes)
     }
 
     /// - Parameter done: of `total`.

@@ -8,14 +8,24 @@ internal import Keyspace
 struct StoreText {
     private let report: StoreReport
     private let hex: HexOption
+    private let listsBiggest: Bool
 
-    init(_ report: StoreReport, hex: HexOption) {
+    init(_ report: StoreReport, hex: HexOption, listsBiggest: Bool) {
+        self.listsBiggest = listsBiggest
         self.report = report
         self.hex = hex
     }
 
+    var summary: String {
+        let summary = StoreSummary(report: report, hex: hex)
+        let tables = [summary.types, summary.largestKeys(5, keyBytes: 40)].compactMap { $0?.text }
+        return (["\(report.path): \(summary.headline)\n" + facts(summary.facts)] + tables).joined(separator: "\n")
+    }
+
     var text: String {
-        var text = facts(
+        var text = summary + "\n"
+        if let engine = StoreSummary(report: report, hex: hex).engine { text += engine.text + "\n" }
+        text += facts(
             [
                 ("path", report.path),
                 (
@@ -100,7 +110,7 @@ struct StoreText {
         }
         let biggest = shards.flatMap { shard in (shard.contents?.biggest ?? []).map { (shard.shard, $0) } }
         var text = "  \(shards.count) of \(count) shards\n" + table.text
-        if !biggest.isEmpty {
+        if listsBiggest, !biggest.isEmpty {
             text +=
                 TableText(
                     header: ["SHARD", "VALUE BYTES", "BIGGEST VALUES"],
@@ -172,11 +182,7 @@ struct StoreText {
     }
 
     /// A long key is cut in tables; JSON has it whole.
-    private func key(_ key: [UInt8]?) -> String {
-        guard let key else { return "-" }
-        let text = hex.text(key.prefix(24))
-        return key.count > 24 ? text + "…" : text
-    }
+    private func key(_ key: [UInt8]?) -> String { key.map { hex.text($0, cutAt: 24) } ?? "-" }
 
     /// "2026-11-25T04:29:11Z".
     static func time(_ milliseconds: UInt64) -> String {

@@ -28,7 +28,7 @@ extension ReadingCommand {
         } catch let error as EngineError {
             // What was read before it counts.
             try? worker.output.flush()
-            worker.note("flotilla: \(error.sentence)")
+            worker.note("flotilla: \(worker.describe(error))")
             throw error.exitCode
         } catch let error as Failure {
             worker.note("flotilla: \(error)")
@@ -56,7 +56,8 @@ extension ReadingCommand {
         case .exited(let code): throw ExitCode(code)
         case .interrupted(let signal): throw ExitCode(128 + signal)
         case .crashed, .stalled:
-            note("flotilla: damaged data: \(supervisor.problem(end)) (\(supervisor.stage))")
+            let source = supervisor.source.map { ", in \($0)" } ?? ""
+            note("flotilla: damaged data: \(supervisor.problem(end)) (\(supervisor.stage))\(source)")
             throw Exit.notFound
         }
     }

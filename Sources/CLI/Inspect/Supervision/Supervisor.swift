@@ -25,6 +25,7 @@ struct Supervisor {
     let limits: ReadingLimits
     /// What it was doing when it was last heard of.
     private(set) var stage = "its arguments"
+    private(set) var source: String?
 
     init(_ limits: ReadingLimits) { self.limits = limits }
 
@@ -113,6 +114,7 @@ struct Supervisor {
                 let line = pending[..<end]
                 pending.removeSubrange(...end)
                 guard let message = try? decoder.decode(WorkerMessage.self, from: Data(line)) else { continue }
+                source = message.source ?? source
                 if let stage = message.stage { self.stage = stage }
                 if let writing = message.isWriting { isWriting = writing }
                 heard(message)

@@ -9,6 +9,8 @@ final class Worker {
     let output: Output
     let progress: ReadProgress
     private let pipe: Pipe
+    private var paths: [String] = []
+    private var source: String { paths.map(InspectedStore.dataPath).joined(separator: " or ") }
 
     /// Where it is and how far, to the supervisor and, for people, onto the terminal.
     private final class Pipe {
@@ -85,8 +87,17 @@ final class Worker {
         FlotillaCommandSupport.note(sentence)
     }
 
+    /// Adds the file to a damage error that names none.
+    func describe(_ error: EngineError) -> String {
+        guard case .corruption(let place) = error, !paths.isEmpty, !paths.contains(where: { place.contains("\($0)/") })
+        else { return error.sentence }
+        return "\(error.sentence), in \(source)"
+    }
+
     /// Opens a store; the error beside a running server names what to do instead.
     func open(_ path: String) throws(EngineError) -> InspectedStore {
+        paths.append(path)
+        send(WorkerMessage(source: source))
         let store = try InspectedStore(path, progress)
         for warning in store.quarantineWarnings { note("flotilla: warning: \(warning)") }
         expect(bytes: store.bytesEstimate)

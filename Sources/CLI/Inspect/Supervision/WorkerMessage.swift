@@ -4,6 +4,8 @@ internal import FlotillaInspect
 struct WorkerMessage: Codable {
     /// What is being read from now on.
     var stage: String?
+    /// The files or directories that are being read.
+    var source: String?
     /// It gets on.
     var records: UInt64?
     /// It waits for whoever takes its output (true), or no longer (false).

@@ -26,7 +26,7 @@ struct ReplicaRestore: Codable, Sendable {
         return BackupJob(operation: .restore(restore), location: source.location, dataDirectory: data)
     }
 
-    /// Runs in the worker. Returns the number of rows.
+    /// Runs in the worker. Returns the number of keys.
     func execute(from store: any BackupStore) throws -> UInt64 {
         let backup = try Backup(Archive(store.read(groups: [gid])))
         guard backup.archive.seal == source.seal else {

@@ -1,0 +1,51 @@
+internal import ArgumentParser
+internal import FlotillaCommandSupport
+internal import FlotillaDataModel
+internal import FlotillaInspect
+
+/// Narrows `SelectionOptions` by type, pattern and range.
+struct FilterOptions: ParsableArguments {
+    private static let typeNames: String = ValueType.allCases.map(\.name).joined(separator: ", ")
+
+    @Option(help: "Only keys of these types, separated by commas: \(typeNames).") var type: String?
+    @Option(help: "Only keys that match this glob pattern, as in Redis's KEYS.") var pattern: String?
+    @Option(help: "First key (\\xNN escapes a byte).") var start: String?
+    @Option(help: "Exclusive upper bound (\\xNN escapes a byte).") var end: String?
+
+    func filter(_ selected: SelectionOptions, _ hex: HexOption) throws -> KeyFilter {
+        let names = type.map { commaList($0.lowercased()) } ?? []
+        let types = names.compactMap(ValueType.init(name:))
+        guard types.count == names.count, types.isEmpty == (type == nil) else {
+            throw ValidationError("--type takes \(Self.typeNames); not \"\(type ?? "")\".")
+        }
+        let pattern = pattern.map { BytesText.parse(ArgumentText.bytes(of: $0)) }
+        try require("--pattern", pattern?.count ?? 1, in: 1...Glob.bytesMax, "bytes")
+        let (start, end) = try (hex.parse(start ?? "", "--start"), hex.parse(end ?? "", "--end"))
+        guard end.isEmpty || !end.lexicographicallyPrecedes(start) else {
+            throw ValidationError("--end comes before --start; swap them.")
+        }
+        return KeyFilter(
+            prefix: try selected.selection(hex).prefix, start: start, end: end, types: types,
+            pattern: pattern.map(Glob.init))
+    }
+}
+
+/// How keys are split into prefixes.
+struct PrefixOptions: ParsableArguments {
+    @Option(help: "Each of these ASCII characters ends a prefix (\\xNN escapes a byte).")
+    var separators: String = BytesText.escaped(PrefixUsage.Options().separators)
+    @Option(help: "Levels of prefixes, 1 to 8.") var depth: Int = PrefixUsage.Options().depth
+
+    var options: PrefixUsage.Options {
+        var options = PrefixUsage.Options()
+        (options.separators, options.depth) = (BytesText.parse(separators), depth)
+        return options
+    }
+
+    func validate() throws {
+        try require("--depth", depth, in: 1...8)
+        guard !separators.isEmpty, separators.allSatisfy(\.isASCII) else {
+            throw ValidationError("--separators takes ASCII characters or \\xNN, such as \":/\".")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+internal import ArgumentParser
+internal import Engines
+internal import FlotillaCommandSupport
+internal import FlotillaInspect
+internal import Keyspace
+
+/// `flotilla snapshot usage`.
+struct UsageCommand: ReadingCommand {
+    enum Order: String, ExpressibleByArgument, CaseIterable { case bytes, keys }
+
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "usage", abstract: "Show keys and bytes by prefix, and their growth.",
+        discussion: """
+            Sizes include the elements of collections. Use --prefix to look below one row.
+
+            Examples:
+              flotilla snapshot usage backups/tuesday
+              flotilla snapshot usage backups/tuesday --since backups/monday
+            """)
+
+    @OptionGroup var place: PathArgument
+    @Option(help: "Show the growth since this earlier store, and sort by it.", transform: ArgumentText.path)
+    var since: String?
+    @OptionGroup var levels: PrefixOptions
+    @Option(help: "Maximum number of prefixes below each prefix, 1 to 10000.") var top: Int = PrefixUsage.Options().top
+    @Option(help: "Sort by bytes or keys.") var sort: Order = .bytes
+    @OptionGroup var selected: SelectionOptions
+    @OptionGroup var filtered: FilterOptions
+    @OptionGroup var hex: HexOption
+    @OptionGroup var format: FormatOption
+    @OptionGroup var limits: ReadingLimits
+
+    func validate() throws {
+        try require("--top", top, in: 1...10_000)
+        _ = try filtered.filter(selected, hex)
+    }
+
+    func run() throws { try supervise() }
+
+    func read(_ worker: Worker) throws {
+        let (selection, filter) = try (selected.selection(hex), filtered.filter(selected, hex))
+        var options = levels.options
+        (options.prefix, options.top, options.order) = (selection.prefix, top, sort == .bytes ? .bytes : .keys)
+        let stores = try [place.path, since].compactMap { try $0.map(worker.open) }
+        defer { withExtendedLifetime(stores) {} }
+        worker.expect(bytes: stores.reduce(0) { $0 + $1.bytesEstimate })
+        if stores.count == 2 { try warnIfIncomparable(stores[0], stores[1], selection, worker) }
+        let sources = try stores.map {
+            PrefixUsage.source(try worker.shards(of: $0, selection), filter, worker.progress)
+        }
+        let usage = try PrefixUsage.read(sources[0], since: sources.dropFirst().first, options)
+        try worker.output.write(format.isJSON ? JSONText.pretty(usage) : usage.table(by: options.order, hex).text)
+    }
+
+    private func warnIfIncomparable(
+        _ store: InspectedStore, _ earlier: InspectedStore, _ selection: RecordSelection, _ worker: Worker
+    ) throws {
+        if let made = store.archive?.manifest.createdAtMs, made < earlier.archive?.manifest.createdAtMs ?? 0 {
+            worker.note("flotilla: warning: \(earlier.path) is the newer one; give the older one to --since")
+        }
+        if selection.shard == nil, try store.missingShards(selection.gid) != earlier.missingShards(selection.gid) {
+            worker.note("flotilla: warning: the stores hold different shards, which counts as growth; compare backups")
+        }
+    }
+}

@@ -1,0 +1,28 @@
+package import Engines
+internal import Keyspace
+
+/// The engine's files in a node's directory.
+package struct StorageReport: Encodable, Sendable {
+    package let files: EngineFiles
+    /// An estimate of the disk space that `group compact` would free. It is `nil` if no rows were read.
+    package private(set) var reclaimableBytes: UInt64?
+
+    /// Returns `nil` for an archive.
+    init?(_ store: InspectedStore, readsRows: Bool, _ progress: ReadProgress) throws(EngineError) {
+        guard let engine = store.engine as? any InspectableEngine else { return nil }
+        progress.enter("the engine's files")
+        files = try engine.files()
+        // All groups of a directory share one view.
+        guard readsRows, let group = store.groups.first else { return }
+        var compacted = 0.0
+        for family in try engine.families() {
+            let size = try engine.compactedSize(of: family, in: files)
+            compacted += size.familyBytes
+            try group.scan(family, "row sizes", progress) { key, value in
+                compacted += size.rowBytes(key.count, value.count)
+                return true
+            }
+        }
+        reclaimableBytes = UInt64(max(0, Double(files.diskBytes) - compacted))
+    }
+}

@@ -1,0 +1,130 @@
+import Bytes
+import Engines
+import FlotillaEngineFaults
+import FlotillaInspect
+import FlotillaInspectCommands
+import FlotillaInspectFixtures
+import Foundation
+import RaftLog
+import Testing
+
+@Suite struct KeyUsageTests {
+    private func source(_ keys: [(String, Int)]) -> PrefixUsage.Source {
+        { visit in for (key, bytes) in keys { Array(key.utf8).withUnsafeBytes { visit($0, bytes) } } }
+    }
+
+    private func rows(_ node: PrefixUsage) -> [PrefixUsage] { [node] + node.children.flatMap(rows) }
+    private func name(_ node: PrefixUsage) -> String { String(decoding: node.prefix, as: UTF8.self) }
+
+    @Test func elementSizesAreFoundInEveryBlock() {
+        var sizes = ElementSizes()
+        let ids: [UInt64] = (1...200).map { $0 * $0 * 2 }
+        for id in ids {
+            for suffix: UInt8 in [1, 2] {
+                ([8] + bigEndianBytes(id) + [suffix]).withUnsafeBytes { sizes.add(row: $0, valueBytes: Int(id)) }
+            }
+        }
+        #expect(ids.allSatisfy { sizes[$0] == 20 + 2 * Int($0) && sizes[$0 - 1] == 0 })
+    }
+
+    @Test func aDatabaseIsALevelOfItsOwn() throws {
+        var options = PrefixUsage.Options()
+        options.depth = 1
+        let keys = [("a:b:c", 1), ("a/", 2), ("plain", 4), ("{db0}city", 8), ("{db0}u:1:x", 16), ("a:d", 32)]
+        let usage = try PrefixUsage.read(source(keys), options)
+        #expect(
+            rows(usage).map { "\(name($0)) \($0.usage.bytes)" } == [" 63", "a: 33", "{db0} 24", "{db0}u: 16", "a/ 2"])
+        #expect(usage.remainder.usage == KeyUsage(keys: 1, bytes: 4))
+        options.prefix = Array("a:".utf8)
+        #expect(rows(try PrefixUsage.read(source([keys[0], keys[5]]), options)).map(name) == ["a:", "a:b:"])
+    }
+
+    @Test(arguments: PrefixUsage.Order.allCases, 1...3)
+    func countsStayExactWhenThePrefixesExceedTheTable(order: PrefixUsage.Order, seed: Int) throws {
+        var random = SplitMix64(seed: UInt64(seed))
+        func draw(_ heavy: String) -> [(String, Int)] {
+            (0..<2_000).map { number in
+                let id = random.next()
+                return (["u:\(id):x", "\(id):x", "u:hot:\(id)", "\(heavy):\(id)"][number % 4], 1 + Int(id % 99))
+            }
+        }
+        let (now, earlier) = (draw("new"), draw("old"))
+        var options = PrefixUsage.Options()
+        (options.capacity, options.order) = (32, order)
+        let listed = rows(try PrefixUsage.read(source(now), since: source(earlier), options))
+        #expect(Set(listed.map(name)) == ["", "u:", "u:hot:", "new:", "old:"])
+        for row in listed {
+            let sums = [now, earlier].map { keys in
+                keys.filter { $0.0.hasPrefix(name(row)) }.reduce(KeyUsage.zero) { $0 + KeyUsage(keys: 1, bytes: $1.1) }
+            }
+            #expect(row.usage == sums[0] && row.growth == sums[0] - sums[1], "\(name(row))")
+        }
+    }
+
+    @Test func treemapTilesAreProportionalAndDoNotOverlap() {
+        let weights: [Double] = [400, 250, 150, 100, 60, 30, 9, 1]
+        let tiles = Treemap.layout(weights, in: .init(x: 5, y: 7, width: 50, height: 20))
+        #expect(tiles.map { ($0.width * $0.height).rounded() } == weights)
+        for (number, a) in tiles.enumerated() {
+            #expect(a.x >= 5 && a.y >= 7 && a.x + a.width < 55.001 && a.y + a.height < 27.001)
+            #expect(tiles[..<number].allSatisfy { $0.x + $0.width < a.x + 0.001 || $0.y + $0.height < a.y + 0.001 })
+        }
+    }
+
+    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite], [100, 2_500, 9_000])
+    func theEstimateMatchesACompaction(kind: EngineKind, valueBytes: Int) throws {
+        try withScratchDirectory { root in
+            let (path, family, rows) = ("\(root)/node", FamilyID(1_000), (6 << 20) / valueBytes)
+            try NodeFixture.makeGroup(path, kind)
+            func compact(_ engine: any StorageEngine) throws {
+                try #require(engine as? any CompactableEngine).rewrite(CompactionProgress())
+            }
+            func storage(after change: (any StorageEngine) throws -> Void) throws -> StorageReport {
+                let engine = try kind.open("\(path)/engine")
+                try change(engine)
+                try engine.close()
+                return try #require(try StoreReport.read(InspectedStore(path)).storage)
+            }
+            let before = try storage { engine in
+                try engine.createFamily(family)
+                var (puts, deletes) = (WriteBatch(), WriteBatch())
+                for number in 0..<rows {
+                    let key = bigEndianBytes(UInt64(number))
+                    puts.put(family, key: key, value: NodeFixture.value(number, valueBytes))
+                    if number % 2 == 0 { deletes.delete(family, key: key) }
+                }
+                try engine.write(puts, durability: .synced)
+                try compact(engine)
+                try engine.write(deletes, durability: .synced)
+            }
+            let after = try storage(after: compact)
+            let predicted = Double(before.files.diskBytes) - Double(try #require(before.reclaimableBytes))
+            #expect(abs(predicted / Double(after.files.diskBytes) - 1) < 0.2, "\(before), \(after)")
+            #expect((after.files.levels ?? []).allSatisfy { $0.tombstones == 0 })
+            #expect(after.files.pages?.total ?? after.files.levels?.reduce(0) { $0 + Int($1.entries) } ?? 0 > 100)
+        }
+    }
+
+    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite]) func damageNamesTheFile(kind: EngineKind) throws {
+        try Stores.with(kind) { stores in
+            let engine = try kind.open("\(stores.node)/engine")
+            try #require(engine as? any CompactableEngine).rewrite(CompactionProgress())
+            try engine.close()
+            let value = Data(NodeFixture.value(2, 9_000)[6_000..<6_016])
+            for store in [stores.node, stores.snapshot] {
+                var damaged: [String] = []
+                for name in try Stores.checksums(store).keys {
+                    let file = URL(fileURLWithPath: "\(store)/\(name)")
+                    let data = try Data(contentsOf: file)
+                    guard data.range(of: value) != nil else { continue }
+                    try data.replacing(value, with: Data(count: 16)).write(to: file)
+                    damaged.append(file.lastPathComponent)
+                }
+                for command in ["inspect", "usage", "dump"] {
+                    let outcome = try SnapshotProgram.run(command, store)
+                    #expect(outcome.code == 2 && damaged.contains(where: outcome.notes.contains), "\(outcome.notes)")
+                }
+            }
+        }
+    }
+}
