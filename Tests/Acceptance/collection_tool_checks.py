@@ -56,9 +56,9 @@ def collections_survive_migration_backup_and_export(engine):
             require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")
         expected = contents(line)
 
-        def verify(line, expiry=EXPIRY):
+        def verify(line):
             equal(contents(line), expected)
-            equal({line.ask("PEXPIRETIME", key) for key in TYPES}, {b":%d" % expiry})
+            equal({line.ask("PEXPIRETIME", key) for key in TYPES}, {b":%d" % EXPIRY})
 
         for shard, gid in enumerate(old.query()["shards"]):
             old.move(shard, 201 - gid)
@@ -84,7 +84,7 @@ def collections_survive_migration_backup_and_export(engine):
             old.run("kv", "import", "-", stdin=file)
             verify(line)
         old.run("kv", "import", "-", stdin=old.run("snapshot", "dump", first, "--format", "csv"))
-        verify(line, expiry=-1)
+        verify(line)
 
         into = ["snapshot", "restore", "--from", first, "--into", old.endpoints, "--in-place"]
         old.run(*into)

@@ -1,9 +1,13 @@
 """`kv export`, `kv import`, and steps of `kv txn` that cover only part of a prefix."""
 
 import json
+import subprocess
 
 from checks import check
+from collection_tool_checks import EXPIRY, TYPES, WRITES, contents
 from harness import MIXED, Cluster, require
+from redis_checks import Line, redis_server
+from redis_mode_checks import equal
 
 
 @check(MIXED)
@@ -29,9 +33,7 @@ def export_and_dump_import_exactly(engine):
         require(code == 1 and "line 4203" in error and not exported(target), f"a bad last line: {code} {error}")
         for index, file in enumerate(files):
             target.run("kv", "import", "-", stdin=file)
-            # A CSV dump has no expiry times.
-            compared = slice(-1 if index == 3 else None)
-            require(exported(target)[compared] == expected[compared], f"file {index} was imported differently")
+            require(exported(target) == expected, f"file {index} was imported differently")
             for deleted, remains in ((b"4096\n", True), (b"106\n", False)):
                 _, output, error = target.cli("kv", "txn", stdin=b"delete-all {t}\n")
                 require(output == deleted and ("more keys remain" in error) == remains, f"{output} {error}")
@@ -39,3 +41,46 @@ def export_and_dump_import_exactly(engine):
         rows = "".join(f"k{number % 3},{number}{'x' * 600_000}\n" for number in range(6))
         target.run("kv", "import", "-", stdin=f"key,value\n{rows}".encode())
         require([value[0] for value in target.contents().values()] == list("345"), "an earlier record won")
+
+
+@check(["lmdb"])
+def standalone_dumps_round_trip_in_every_format(engine):
+    flags = ["--resp-standalone", "--resp-flush"]
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2, resp=flags).up() as cluster:
+        port = cluster.group(100)[0].resp_port
+        line = Line(port, timeout=60)
+        expiries = [["PEXPIREAT", key, EXPIRY] for key in TYPES]
+        for words in [*WRITES, *expiries, ["SELECT", 12], ["SET", b"\xff\n", "=2+3"]]:
+            require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")
+        cluster.run("kv", "put", "native", "v")
+
+        def state(line):
+            line.ask("SELECT", 12)
+            formula = line.ask("GET", b"\xff\n")
+            line.ask("SELECT", 0)
+            return formula, contents(line), [line.ask("PEXPIRETIME", key) for key in TYPES]
+
+        expected, backup = state(line), f"{cluster.path}/backup"
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", backup)
+        dump = ["snapshot", "dump", backup, "--format"]
+        for form in (["json"], ["csv"], ["csv", "--hex"]):
+            equal(line.ask("FLUSHALL"), b"+OK")
+            cluster.run("kv", "import", "-", stdin=cluster.run(*dump, *form))
+            require(state(line) == expected, f"{form} was imported differently")
+
+        require("give --standalone" in cluster.cli(*dump, "resp")[2], "a dump with {db0} keys must suggest the flag")
+        require("needs --format resp" in cluster.cli(*dump, "csv", "--standalone")[2], "CSV must refuse the flag")
+        code, commands, error = cluster.cli(*dump, "resp", "--standalone")
+        require(code == 0 and "skipped 1 key " in error, f"exit {code}: {error}")
+        equal(line.ask("FLUSHALL"), b"+OK")
+        with redis_server(cluster.path) as redis_port:
+            for target in (port, redis_port):
+                pipe = ["redis-cli", "-p", str(target), "--pipe"]
+                subprocess.run(pipe, input=commands, check=True, capture_output=True, timeout=120)
+                with Line(target, timeout=60) as loaded:
+                    equal(state(loaded), expected)
+
+        for header, value, is_old in [(b"key,value,shard", "C:d", True), (b"key,value,shard,ttl", "C:\\x64", False)]:
+            code, _, error = cluster.cli("kv", "import", "-", stdin=header + b"\npath,C:\\x64,1\n")
+            require(code == 0 and ("old `snapshot dump`" in error) == is_old, f"exit {code}: {error}")
+            equal(json.loads(cluster.run("kv", "export", "--prefix", "path"))["value"], value)

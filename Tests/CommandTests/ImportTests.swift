@@ -1,4 +1,5 @@
 import FlotillaClientCommands
+import FlotillaInspectCommands
 import Keyspace
 import Testing
 
@@ -47,18 +48,66 @@ import Testing
         (#"{"key":"a","type":"list+","items":[["x"]]}"#, "1: a list+ record"),
         (#"{"key":"a","items":[["x"]]}"#, "1: the type"),
         ("key,value,type\na,b,set\n", "2: a collection's items"),
+        ("key,value,ttl\na,1,1.5", "2: ttl is"), ("key,value,ttl\na,1,-2", "2: ttl is"),
+        ("key,value,ttl\na,1,0.0", "2: ttl is"), ("key,value,encoding\n61,6,hex", "2: the value is not hex"),
         ("key,value,endMs,encoding\na,b", "2: the encoding"),
     ])
     func errorsNameTheLineAndTheCause(text: String, expected: String) {
         #expect(read(Array(text.utf8)).error.hasPrefix(expected))
     }
 
+    @Test(arguments: [
+        ("key,value,shard", "C:d"), ("key,value,shard,type", "C:d"), ("key,value,Shard", "C:\\x64"),
+        ("key,value,shard,ttl", "C:\\x64"), ("key,value,version,shard", "C:\\x64"),
+    ])
+    func onlyTheExactHeaderMarksAnOldDump(header: String, value: String) {
+        #expect(read(Array("\(header)\nk,C:\\x64,1\n".utf8)).records.map(\.value) == [Array(value.utf8)])
+    }
+
+    @Test(arguments: [("3600.0", KeyLifetime.lasts(3_600_000)), ("-1", .endless), ("-1.0", .endless)])
+    func ttlsOfOtherToolsAreAccepted(ttl: String, expected: KeyLifetime) {
+        for text in ["key,value,ttl\na,b,\(ttl)", #"{"key":"a","value":"b","ttl":\#(ttl)}"#] {
+            #expect(read(Array(text.utf8)).records.map(\.expiry) == [expected])
+        }
+    }
+
+    @Test(arguments: [RecordWriter.Format.json, .dumpCSV(isHex: false), .dumpCSV(isHex: true)])
+    func dumpsImportExactly(format: RecordWriter.Format) {
+        let values = ["=1,2", "'a", "\\x41", " é\r\n\" "].map { Array($0.utf8) } + (0...255).map { [UInt8($0)] }
+        var output = Array(format.header.utf8)
+        for value in values { RecordWriter(format, shard: 3).append(key: value, value: value, expiry: 9, to: &output) }
+        let records = read(output).records
+        #expect(records.map(\.key) == values)
+        #expect(records.map(\.value) == values)
+        #expect(records.allSatisfy { $0.expiry == .until(9) })
+    }
+
+    @Test func dumpedCSVHasNoFormulas() {
+        var output: [UInt8] = []
+        RecordWriter(.dumpCSV(isHex: false), shard: 3)
+            .append(key: Array("@a;=1".utf8), value: Array("=2+3".utf8), expiry: 9, to: &output)
+        #expect(String(decoding: output, as: UTF8.self) == "\\x40a\\x3b=1,\\x3d2+3,3,string,9,escaped\n")
+    }
+
+    @Test func standaloneDumpsSelectEachDatabase() {
+        var selector = DatabaseSelector(isStandalone: true)
+        var output: [UInt8] = []
+        let names = ["{db0}a", "{db0}", "{db16}b", "c", "{db15}{db1}d"].map { key in
+            Array(key.utf8).withUnsafeBytes {
+                selector.select($0, in: &output).map { String(decoding: $0, as: UTF8.self) }
+            }
+        }
+        #expect(names == ["a", "", nil, nil, "{db1}d"])
+        #expect(output == Array("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*2\r\n$6\r\nSELECT\r\n$2\r\n15\r\n".utf8))
+        #expect(selector.warning?.hasPrefix("skipped 2 keys") == true)
+    }
+
     @Test func exportedCSVIsTextAndImportsExactly() {
         let values =
             ["=1+1", "'a", "a;=1", "007", "\\x41", " é\r\n\"", "TRUE"].map { Array($0.utf8) }
             + (0...255).map { [UInt8($0)] }
-        var output = Array(CSV.header.utf8)
-        for value in values { CSV.appendRow(key: value, value: value, expiry: 9, to: &output) }
+        var output = Array(RecordWriter.Format.exportCSV.header.utf8)
+        for value in values { RecordWriter(.exportCSV).append(key: value, value: value, expiry: 9, to: &output) }
         let records = read(output).records
         #expect(
             records.map(\.key) == values && records.map(\.value) == values

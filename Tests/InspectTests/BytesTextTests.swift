@@ -26,13 +26,13 @@ import Testing
         try Stores.with(.lmdb) { stores in
             let outcome = try SnapshotProgram.run("dump", stores.snapshot, "--format", "csv")
             let lines = outcome.output.split(separator: "\n")
-            #expect(lines.first == "key,value,shard" && lines.count == 59)
+            #expect(lines.first == "key,value,shard,type,endMs,encoding" && lines.count == 59)
             for line in lines {
-                // A quote within a cell is doubled, so their number is even, and outside of them are two commas.
+                // A quote within a cell is doubled, so their number is even, and outside of them are five commas.
                 let parts = line.split(separator: "\"", omittingEmptySubsequences: false)
                 #expect(parts.count % 2 == 1, "\(line)")
                 let outside = parts.enumerated().filter { $0.offset % 2 == 0 }.map(\.element).joined()
-                #expect(outside.count { $0 == "," } == 2, "\(line)")
+                #expect(outside.count { $0 == "," } == 5, "\(line)")
             }
             #expect(outcome.output.contains("\""), "some value has a comma or a quote")
         }

@@ -23,13 +23,15 @@ struct ExportCommand: AsyncParsableCommand {
     @Option(help: "JSON Lines (json or jsonl) or CSV.") var format: Format = .json
     @Option(help: "Only keys with this prefix.") var prefix: ByteArgument = ByteArgument()
 
+    private var recordFormat: RecordWriter.Format { format == .csv ? .exportCSV : .json }
+
     func run() async throws {
         let shards: [ShardID] = try await cluster.makeController().query().map.shardIDs
         let client: FlotillaClient = cluster.makeClient()
         let range: ScanRange = ScanRange(prefix: prefix.bytes)
         let bar: TerminalBar = TerminalBar()
         bar.giveWay()
-        if format == .csv { try StandardOutput.write(CSV.header) }
+        if format == .csv { try StandardOutput.write(recordFormat.header) }
         var count: Int = 0
         do {
             defer { bar.clear() }
@@ -80,12 +82,18 @@ struct ExportCommand: AsyncParsableCommand {
     }
 
     private func export(_ key: [UInt8], from first: CollectionPage, with client: FlotillaClient) async throws {
-        try StandardOutput.write(encode(first, of: key, isFirst: true))
+        var writer = RecordWriter(recordFormat)
+        func write(_ page: CollectionPage, isFirst: Bool) throws {
+            var output: [UInt8] = []
+            writer.append(page, of: key, isFirst: isFirst, to: &output)
+            try StandardOutput.write(output)
+        }
+        try write(first, isFirst: true)
         var latest: CollectionPage? = first
         while let cursor = latest?.next, !StandardOutput.isReaderGone {
             latest = try await client.collectionPage(of: key, from: cursor)
             guard let page = latest, page.type == first.type else { break }
-            try StandardOutput.write(encode(page, of: key, isFirst: false))
+            try write(page, isFirst: false)
         }
         guard latest?.version != first.version else { return }
         let name: String = String(decoding: TerminalText.escape(key), as: UTF8.self)
@@ -94,31 +102,12 @@ struct ExportCommand: AsyncParsableCommand {
         )
     }
 
-    private func encode(_ page: CollectionPage, of key: [UInt8], isFirst: Bool) -> [UInt8] {
-        var output: [UInt8] = []
-        if format == .csv {
-            CSV.appendRow(
-                key: key, value: page.json, expiry: page.expiry, type: page.label(isFirst: isFirst), to: &output)
-        } else {
-            JSONText.appendLine(page, of: key, isFirst: isFirst, to: &output)
-        }
-        return output
-    }
-
     private func encode(_ pairs: [KvPair]) -> [UInt8] {
+        let writer = RecordWriter(recordFormat)
         var output: [UInt8] = []
         for pair in pairs {
-            let expiry: UInt64? = pair.expiry == .max ? nil : pair.expiry
-            if format == .csv {
-                CSV.appendRow(key: pair.key, value: pair.value, expiry: expiry, to: &output)
-                continue
-            }
-            output += "{".utf8
-            pair.key.withUnsafeBytes { JSONText.append("key", $0, to: &output) }
-            output += ",".utf8
-            pair.value.withUnsafeBytes { JSONText.append("value", $0, to: &output) }
-            if let expiry { output += ",\"endMs\":\(expiry)".utf8 }
-            output += "}\n".utf8
+            writer.append(
+                key: pair.key, value: pair.value, expiry: pair.expiry == .max ? nil : pair.expiry, to: &output)
         }
         return output
     }

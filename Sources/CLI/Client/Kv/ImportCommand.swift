@@ -24,7 +24,7 @@ struct ImportCommand: AsyncParsableCommand {
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The file; - reads standard input.", transform: ArgumentText.path) var file: String
     @Flag(help: "Only check the file.") var dryRun: Bool = false
-    @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal, as from `snapshot dump --hex`.") var hex:
+    @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal in rows without an encoding.") var hex:
         Bool?
 
     func run() async throws {
@@ -61,6 +61,12 @@ struct ImportCommand: AsyncParsableCommand {
             throw Exit.failed
         }
         for line in reader.titleLines { note("flotilla: skipping line \(line), which is above the header") }
+        if reader.isOldDump {
+            let effect =
+                hex == true
+                ? "" : " and writes a byte as \\xNN; to read cells literally, rename the column shard to Shard"
+            note("flotilla: the header is that of an old `snapshot dump`, which has no TTLs\(effect)")
+        }
         return count
     }
 

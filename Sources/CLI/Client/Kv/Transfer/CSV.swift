@@ -1,7 +1,5 @@
-internal import FlotillaInspect
-
-/// RFC 4180 rows, and the cell encoding of `kv export`.
-package enum CSV {
+/// Parses RFC 4180 rows.
+enum CSV {
     struct Cell {
         var bytes: [UInt8] = []
         var isQuoted: Bool = false
@@ -14,15 +12,7 @@ package enum CSV {
         }
     }
 
-    /// The byte order mark makes spreadsheets read UTF-8.
-    package static let header: String = "\u{feff}key,value,endMs,type,encoding\n"
-    /// In the `encoding` column, it marks a row whose cells `appendCell` wrote.
-    static let escaped: [UInt8] = Array("escaped".utf8)
     private static let quote: UInt8 = 0x22
-    private static let apostrophe: UInt8 = 0x27
-    /// Spreadsheets may convert text with these beginnings to dates or booleans.
-    private static let convertible: Set<[UInt8]> = Set(
-        "jan feb mar apr may jun jul aug sep oct nov dec tru fal".utf8.split(separator: 0x20).map { Array($0) })
 
     /// - Parameter continuation: returns the last line's terminator and the next line, inside a quoted cell.
     static func cells(of line: [UInt8], delimiter: UInt8, continuation: () throws(ImportError) -> [UInt8]?)
@@ -57,40 +47,5 @@ package enum CSV {
             cells.append(cell)
         } while rest.popFirst() != nil
         return cells
-    }
-
-    package static func appendRow(
-        key: [UInt8], value: [UInt8], expiry: UInt64?, type: String = "", to output: inout [UInt8]
-    ) {
-        for cell in [key, value, expiry.map { Array(String($0).utf8) } ?? [], Array(type.utf8)] {
-            appendCell(cell, to: &output)
-            output.append(UInt8(ascii: ","))
-        }
-        output += escaped
-        output.append(10)
-    }
-
-    /// An apostrophe keeps a spreadsheet from reading a formula, number or date. Semicolons are escaped because some
-    /// locales split at them.
-    private static func appendCell(_ bytes: [UInt8], to output: inout [UInt8]) {
-        guard let first = bytes.first else { return }
-        let isText: Bool = String(validating: bytes, as: UTF8.self) != nil
-        output.append(quote)
-        let isLetter: Bool = (0x61...0x7A).contains(first | 0x20)
-        if !isLetter || convertible.contains(bytes.prefix(3).map { $0 | 0x20 }) { output.append(apostrophe) }
-        for byte in bytes {
-            if byte < 0x20 || byte == 0x7F || byte == 0x5C || byte == 0x3B || byte > 0x7F && !isText {
-                output += "\\x".utf8
-                withUnsafeBytes(of: byte) { BytesText.hex($0, into: &output) }
-            } else {
-                if byte == quote { output.append(quote) }
-                output.append(byte)
-            }
-        }
-        output.append(quote)
-    }
-
-    static func unescape(_ cell: [UInt8]) -> [UInt8] {
-        BytesText.parse(cell.first == apostrophe ? Array(cell.dropFirst()) : cell)
     }
 }

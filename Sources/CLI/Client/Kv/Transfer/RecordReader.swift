@@ -1,6 +1,7 @@
 internal import Bytes
 internal import FlotillaDataModel
 internal import FlotillaInspect
+internal import FlotillaInspectCommands
 internal import FoundationEssentials
 internal import Keyspace
 
@@ -11,12 +12,12 @@ package struct RecordReader {
         /// `nil` for a column without a name.
         let fields: [TransferRecord.Field?]
         let cells: [CSV.Cell]
-
-        /// `snapshot dump` escapes every cell.
-        var isDump: Bool { fields.contains(.shard) }
+        let isOldDump: Bool
     }
 
     private static let titleLinesMax: Int = 10
+    /// Up to 0.2.0, `snapshot dump` escaped every cell and wrote no `encoding` column.
+    private static let oldDumpHeaders: [String] = ["key,value,shard", "key,value,shard,type"]
 
     private var lines: TextLines
     private var header: Header?
@@ -36,6 +37,9 @@ package struct RecordReader {
         self.lines = lines
         self.isHex = isHex
     }
+
+    /// The file has the exact header of an old dump, so its cells are not read literally.
+    package var isOldDump: Bool { header?.isOldDump ?? false }
 
     package mutating func next() throws(ImportError) -> TransferRecord? {
         guard var record = try readRecord() else { return nil }
@@ -101,7 +105,8 @@ package struct RecordReader {
                 if field != nil, fields.contains(field) { throw ImportError("the column \(name) appears twice") }
                 fields.append(field)
             }
-            return Header(delimiter: delimiter, fields: fields, cells: cells)
+            let isOldDump = oldDumpHeaders.contains { text.elementsEqual($0.utf8) }
+            return Header(delimiter: delimiter, fields: fields, cells: cells, isOldDump: isOldDump)
         }
         return nil
     }
@@ -124,25 +129,40 @@ package struct RecordReader {
                 throw ImportError("cell \(index + 1) has no column name; quote a value that contains the delimiter")
             }
         }
-        if let marker = [TransferRecord.Field.encoding, .shard].first(where: {
-            header.fields.contains($0) && fields[$0] == nil
-        }) {
+        let marker: TransferRecord.Field = header.isOldDump ? .shard : .encoding
+        if header.fields.contains(marker), fields[marker] == nil {
             throw ImportError("the \(marker) cell is missing; the file may be truncated")
         }
         if cells.count < header.fields.count, lines.ending.isEmpty {
             throw ImportError("the last row lacks cells and a line ending; the file may be truncated")
         }
         if let encoding = fields[.encoding], !encoding.isEmpty {
-            guard encoding == CSV.escaped else { throw ImportError("the encoding must be \"escaped\" or empty") }
-            return try TransferRecord(fields.mapValues(CSV.unescape))
+            return try TransferRecord(Self.decode(fields, as: encoding))
         }
-        if !header.isDump, cells.contains(where: { $0.hasUnquotedPadding }) {
+        if !header.isOldDump, cells.contains(where: { $0.hasUnquotedPadding }) {
             throw ImportError("a cell begins or ends with a space; remove the space, or quote the cell to keep it")
         }
-        for field in [TransferRecord.Field.key, .value] where header.isDump || isHex == true {
+        for field in [TransferRecord.Field.key, .value] where header.isOldDump || isHex == true {
             if let cell = fields[field] { fields[field] = try decodeDumped(cell) }
         }
         return try TransferRecord(fields)
+    }
+
+    private static func decode(_ fields: [TransferRecord.Field: [UInt8]], as encoding: [UInt8]) throws(ImportError)
+        -> [TransferRecord.Field: [UInt8]]
+    {
+        if encoding.elementsEqual(CellEncoding.ascii.label.utf8) { return fields.mapValues(CellEncoding.unescape) }
+        guard encoding.elementsEqual(CellEncoding.hex.label.utf8) else {
+            throw ImportError("the encoding must be \"escaped\", \"hex\" or empty")
+        }
+        var decoded = fields
+        for (field, cell) in fields where field == .key || field == .value {
+            guard let bytes = BytesText.parseHex(String(decoding: cell, as: UTF8.self)) else {
+                throw ImportError("the \(field) is not hexadecimal; write two digits per byte, or empty the encoding")
+            }
+            decoded[field] = bytes
+        }
+        return decoded
     }
 
     private mutating func decodeDumped(_ cell: [UInt8]) throws(ImportError) -> [UInt8] {

@@ -61,13 +61,18 @@ package struct TransferRecord: Sendable, Equatable {
         var expiry: KeyLifetime = .endless
         for field in [Field.endMs, .ttl, .remainingMilliseconds] {
             guard let digits = fields[field], !digits.isEmpty else { continue }
+            let text = String(decoding: digits.prefix(40), as: UTF8.self)
+            let unit: UInt64 = field == .ttl ? 1_000 : 1
+            // Data frames and spreadsheets write whole numbers as 3600.0.
+            let whole = text.utf8.prefix { $0 != UInt8(ascii: ".") }
+            let isWhole = digits.dropFirst(whole.count + 1).allSatisfy { $0 == UInt8(ascii: "0") }
+            // Redis reports -1 for a key without a TTL.
+            if isWhole, whole.elementsEqual("-1".utf8) { continue }
             guard expiry == .endless else { throw ImportError("there are two expiries; give endMs or a TTL") }
-            let (text, unit): (String, UInt64) = (
-                String(decoding: digits.prefix(40), as: UTF8.self), field == .ttl ? 1_000 : 1
-            )
-            guard let number = UInt64(text), number > 0, number <= Limits.timeMax / unit else {
+            guard isWhole, let number = UInt64(Substring(whole)), number > 0, number <= Limits.timeMax / unit else {
                 throw ImportError(
-                    "\(field) is \(text.debugDescription); give a positive whole number, or leave it empty")
+                    "\(field) is \(text.debugDescription); give a positive whole number, or -1 or nothing for no expiry"
+                )
             }
             expiry = field == .endMs ? .until(number) : .lasts(number * unit)
         }
