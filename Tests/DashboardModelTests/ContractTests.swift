@@ -22,7 +22,7 @@ import Testing
     private let nodeNames = """
         id address role term commitIndex lastApplied storageBytes healthy lastSeen groupId error downSince condition
         engine version firstIndex lastIndex lagEntries voter storageCapacity storageFree reusableBytes shortOfSpace
-        build finalizationPending
+        build finalizationPending disagreement
         httpAddress startedAt leaderChanges proposalsPending snapshotsInstalled snapshotsSent fsync operationsPerSecond
         redis peers
         """

@@ -50,7 +50,7 @@ extension ClusterModel {
     }
 
     private var healthyNodes: Int {
-        allGroups.reduce(0) { sum, group in sum + group.nodes.count { group.isHealthy($0) } }
+        allGroups.reduce(0) { sum, group in sum + group.nodes.count { isHealthy($0, in: group) } }
     }
 
     /// Of all shards, at those who serve them.

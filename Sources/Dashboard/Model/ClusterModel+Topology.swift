@@ -68,7 +68,8 @@ extension ClusterModel {
             return Answer.Node(
                 id: node.id, address: node.address, role: (report?.role ?? .unknown).rawValue,
                 term: report?.term ?? 0, commitIndex: report?.commitIndex ?? 0, lastApplied: report?.lastApplied ?? 0,
-                storageBytes: report?.storageBytes ?? 0, healthy: group.isHealthy(node),
+                storageBytes: report?.storageBytes ?? 0, healthy: isHealthy(node, in: group),
+                disagreement: disagreements.reason(for: node, in: group),
                 lastSeen: node.lastSeen.map { Timestamp.text(unixMilliseconds: $0) }, groupId: group.gid,
                 error: node.error, downSince: node.downSince.map { Timestamp.text(unixMilliseconds: $0) },
                 condition: report?.problem ?? "", engine: report?.engine ?? "",

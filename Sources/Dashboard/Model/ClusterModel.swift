@@ -53,6 +53,7 @@ public struct ClusterModel: Sendable {
     private(set) var events = EventLog()
     private(set) var moveLog = MoveLog()
     private(set) var historyLog = HistoryLog()
+    private(set) var disagreements: Disagreements = Disagreements()
 
     /// Hot keys that fail this test are left out of the responses.
     package var isKeyVisible: @Sendable ([UInt8]) -> Bool = { _ in true }
@@ -74,7 +75,16 @@ public struct ClusterModel: Sendable {
     /// How many members of a group vote.
     public func voterCount(of gid: GroupID) -> Int { group(gid)?.voterCount ?? 0 }
 
+    func isHealthy(_ node: NodeTrack, in group: GroupState) -> Bool {
+        group.followsLeader(node) && disagreements.reason(for: node, in: group) == nil
+    }
+
     // MARK: - Observing
+
+    /// Records a content check, which can find a difference before the nodes raise an alarm.
+    package mutating func record(_ check: Answer.Content) {
+        if let group = group(check.groupId) { disagreements.record(check, in: group) }
+    }
 
     /// Takes over what was seen at one time. What has no time between it and the last observation, or was seen before
     /// it, counts as the present state, but gives no rates.
@@ -84,6 +94,7 @@ public struct ClusterModel: Sendable {
         events.begin(at: now)
         observeConfig(observation.config, at: now)
         observeNodes(observation.nodes, at: now)
+        disagreements.update(groups: groups, map: config?.map)
         observeTransfers()
         let found = idleShards
         unserved = found.filter(idle.contains)

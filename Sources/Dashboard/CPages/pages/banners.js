@@ -3,7 +3,7 @@
 
 import { attr, button, el, keyed, show, text } from "./dom.js";
 import { clock, nodeName, plural } from "./format.js";
-import { severityMarks } from "./problems.js";
+import { disagreements, severityMarks } from "./problems.js";
 import { address } from "./route.js";
 import { setAgo } from "./times.js";
 
@@ -30,6 +30,11 @@ export function banners(feed, drawError) {
       text: data.topology.configCluster.configNum === 0
         ? `No controller has answered yet: ${controller.error ?? "no answer"}.`
         : `The controller can't be reached since ${clock(controller.since)}: ${controller.error ?? "no answer"}. The shard map is the last one seen, config ${data.topology.configCluster.configNum}.` });
+  }
+  const disputed = disagreements(data.topology).length;
+  if (disputed > 0) {
+    shown.push({ id: "disagreement", severity: "error", since: null, link: address("topology", { health: "ill" }),
+      text: `Replicas disagree in ${plural(disputed, "group")}.` });
   }
   if (missing.length > 0) {
     const names = missing.slice(0, namedNodes).map((node) =>

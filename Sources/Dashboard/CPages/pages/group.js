@@ -7,13 +7,13 @@ import { setAgo } from "./times.js";
 
 function health(node) {
   if (node.healthy) return node.condition ? "▲ healthy, complains" : "✓ healthy";
-  return node.error ? "✕ no answer" : "✕ not healthy";
+  return node.error ? "✕ no answer" : node.disagreement ? "✕ replicas disagree" : "✕ not healthy";
 }
 
 const columns = [
   { id: "id", label: "Node", header: true, numeric: true, value: (node) => node.id, text: (node) => node.id },
   { id: "address", label: "Address", value: (node) => node.address, text: (node) => node.address, title: (node) => (node.httpAddress ? `metrics at ${node.httpAddress}` : null) },
-  { id: "health", label: "Health", value: (node) => Number(node.healthy), text: health, title: (node) => node.error ?? (node.condition || null),
+  { id: "health", label: "Health", value: (node) => Number(node.healthy), text: health, title: (node) => node.error ?? node.disagreement ?? (node.condition || null),
     mark: (node) => (node.healthy ? (node.condition ? "warning-text" : "ok-text") : "error-text") },
   { id: "role", label: "Role", value: (node) => node.role, text: (node) => (node.role === "Leader" ? "◆ Leader" : node.voter === false ? `${node.role}, no vote` : node.role) },
   { id: "term", label: "Term", numeric: true, value: (node) => node.term, text: (node) => exact(node.term) },
@@ -67,7 +67,8 @@ export class GroupDetail {
     this.table.update(group.nodes);
     const remarks = group.nodes.flatMap((node) => [
       node.error ? { id: `${node.id} error`, text: `✕ node ${node.id}: ${node.error}`, since: node.downSince } : null,
-      node.condition ? { id: `${node.id} condition`, text: `▲ node ${node.id}: ${node.condition}`, since: null } : null,
+      node.disagreement ? { id: `${node.id} disagreement`, text: `✕ node ${node.id}: ${node.disagreement}`, since: null } : null,
+      node.condition && node.condition !== node.disagreement ? { id: `${node.id} condition`, text: `▲ node ${node.id}: ${node.condition}`, since: null } : null,
     ]).filter(Boolean);
     show(this.remarks, remarks.length > 0);
     keyed(this.remarks, remarks, (each) => each.id, () => el("li", {}, el("span"), " ", el("time", { class: "muted" })), (node, each) => {

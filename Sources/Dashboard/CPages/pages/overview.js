@@ -3,7 +3,7 @@
 import { attr, el, keyed, show, text } from "./dom.js";
 import { about, bytes, count, exact, ms, plural, rate } from "./format.js";
 import { Chart } from "./chart.js";
-import { problems, severityMarks } from "./problems.js";
+import { allNodes, problems, severityMarks } from "./problems.js";
 import { asText, bytesOf } from "./bytestext.js";
 import { address, change } from "./route.js";
 import { setAgo } from "./times.js";
@@ -110,10 +110,15 @@ export class Overview {
   #drawTiles({ metrics, topology, moves }) {
     const used = metrics.storageCapacity > 0 ? (metrics.storageCapacity - metrics.storageFree) / metrics.storageCapacity : null;
     const ill = metrics.totalNodes - metrics.healthyNodes;
+    const disputed = allNodes(topology).filter((node) => node.disagreement).length;
+    const link = address("topology", ill > 0 ? { health: "ill" } : {});
+    const health = disputed > 0
+      ? { name: "Inconsistent", value: count(disputed), more: "✕ replicas disagree", mark: "error-text", link }
+      : { name: "Healthy", value: count(metrics.healthyNodes), more: ill > 0 ? `▲ ${ill} not healthy` : "all of them",
+        mark: ill > 0 ? "warning-text" : "", link };
     const tiles = [
       { name: "Nodes", value: count(metrics.totalNodes), more: plural(metrics.groups ?? topology.shardGroups.length, "group"), link: address("topology") },
-      { name: "Healthy", value: count(metrics.healthyNodes), more: ill > 0 ? `▲ ${ill} not healthy` : "all of them",
-        mark: ill > 0 ? "warning-text" : "", link: address("topology", ill > 0 ? { health: "ill" } : {}) },
+      health,
       { name: "Storage used", value: bytes(metrics.totalStorage), exact: exact(metrics.totalStorage, " bytes") },
       { name: "Capacity", value: bytes(metrics.storageCapacity), exact: exact(metrics.storageCapacity, " bytes"),
         more: used === null ? "" : `${bytes(metrics.storageFree)} free, ${(used * 100).toFixed(0)} % full` },

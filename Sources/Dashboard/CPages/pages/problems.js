@@ -13,10 +13,17 @@ function link(groupId) {
   return address("topology", { group: groupId, open: groupId });
 }
 
+// One problem for each group whose replicas disagree.
+export function disagreements(topology) {
+  const nodes = new Map(allNodes(topology).filter((node) => node.disagreement).map((node) => [node.groupId, node]));
+  return [...nodes].map(([group, node]) => ({ id: `disagreement ${group}`, severity: "error", link: link(group), since: null,
+    text: `The replicas of ${groupName(group)} disagree. Node ${node.id}: ${node.disagreement}` }));
+}
+
 // [{id, severity, text, since, link}]
 export function problems(data) {
   const { topology, metrics, status, moves } = data;
-  const found = [];
+  const found = disagreements(topology);
   const add = (id, severity, sentence, where = null, since = null) => found.push({ id, severity, text: sentence, link: where, since });
   const withoutQuorum = new Set(metrics.withoutQuorum ?? []);
   if (status.controller && !status.controller.reachable) {
@@ -34,7 +41,7 @@ export function problems(data) {
       add(`space ${node.groupId} ${node.id}`, node.shortOfSpace ? "error" : "warning",
         `${capital(name)} is short of space: ${bytes(node.storageFree)} free of ${bytes(node.storageCapacity)}`, link(node.groupId));
     }
-    if (node.condition) add(`condition ${node.groupId} ${node.id}`, "warning", `${capital(name)}: ${node.condition}`, link(node.groupId));
+    if (node.condition && node.condition !== node.disagreement) add(`condition ${node.groupId} ${node.id}`, "warning", `${capital(name)}: ${node.condition}`, link(node.groupId));
   }
   const missing = new Set(status.missing.map((node) => `${node.groupId} ${node.nodeId}`));
   for (const node of status.missing) {
@@ -42,7 +49,7 @@ export function problems(data) {
       link(node.groupId), node.since);
   }
   for (const node of allNodes(topology)) {
-    if (!node.healthy && !missing.has(`${node.groupId} ${node.id}`)) {
+    if (!node.healthy && !node.disagreement && !missing.has(`${node.groupId} ${node.id}`)) {
       add(`unhealthy ${node.groupId} ${node.id}`, "warning",
         `${capital(nodeName(node.groupId, node.id))} isn't healthy${node.error ? `: ${node.error}` : ""}`, link(node.groupId), node.downSince);
     }

@@ -118,6 +118,7 @@ export class Topology {
 function stateOf(group) {
   if (group.groupId !== 0 && group.hasQuorum === false) return { severity: "error", text: "no quorum" };
   if (group.leaderId === null) return { severity: "error", text: "no leader" };
+  if (group.nodes.some((node) => node.disagreement)) return { severity: "error", text: "replicas disagree" };
   if (group.nodes.some((node) => node.shortOfSpace)) return { severity: "error", text: "short of space" };
   const ill = group.nodes.filter((node) => !node.healthy).length;
   if (ill > 0) return { severity: "warning", text: `${plural(ill, "node")} down` };
@@ -129,7 +130,7 @@ function stateOf(group) {
 function described(group) {
   const parts = [group.groupId === 0 ? "controller 0" : `group ${group.groupId}`];
   for (const node of group.nodes) {
-    parts.push(node.address, node.role, node.engine, node.build ?? node.version, node.condition ?? "", node.error ?? "", node.healthy ? "healthy" : "down");
+    parts.push(node.address, node.role, node.engine, node.build ?? node.version, node.condition ?? "", node.error ?? "", node.healthy ? "healthy" : node.disagreement && !node.error ? "replicas disagree" : "down");
   }
   return parts.join(" ").toLowerCase();
 }

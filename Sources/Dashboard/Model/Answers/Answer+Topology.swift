@@ -44,6 +44,8 @@ extension Answer {
         public var lastApplied: UInt64
         public var storageBytes: UInt64
         public var healthy: Bool
+        /// Set if the node's data may differ from the other replicas'.
+        @OrNull public var disagreement: String?
         @OrNull public var lastSeen: String?
         public var groupId: GroupID
         @OrNull public var error: String?

@@ -69,7 +69,7 @@ struct GroupState: Sendable, Equatable {
     func isVoter(_ node: NodeTrack) -> Bool { voters.contains(node.id) }
 
     /// It answered, takes part, and follows (or is) the group's leader.
-    func isHealthy(_ node: NodeTrack) -> Bool {
+    func followsLeader(_ node: NodeTrack) -> Bool {
         guard let leader, node.takesPart else { return false }
         return node.report?.namedLeader == leader.id
     }
