@@ -17,11 +17,17 @@ static const unsigned char app_js[] = {
 static const unsigned char banners_js[] = {
 #embed "pages/banners.js"
 };
+static const unsigned char bytescell_js[] = {
+#embed "pages/bytescell.js"
+};
 static const unsigned char bytestext_js[] = {
 #embed "pages/bytestext.js"
 };
 static const unsigned char chart_js[] = {
 #embed "pages/chart.js"
+};
+static const unsigned char collection_js[] = {
+#embed "pages/collection.js"
 };
 static const unsigned char dialogs_js[] = {
 #embed "pages/dialogs.js"
@@ -77,6 +83,9 @@ static const unsigned char problems_js[] = {
 static const unsigned char route_js[] = {
 #embed "pages/route.js"
 };
+static const unsigned char session_js[] = {
+#embed "pages/session.js"
+};
 static const unsigned char shards_js[] = {
 #embed "pages/shards.js"
 };
@@ -100,8 +109,10 @@ static const flotilla_page flotilla_pages[] = {
     PAGE("app.css", "text/css; charset=utf-8", app_css),
     PAGE("app.js", "text/javascript; charset=utf-8", app_js),
     PAGE("banners.js", "text/javascript; charset=utf-8", banners_js),
+    PAGE("bytescell.js", "text/javascript; charset=utf-8", bytescell_js),
     PAGE("bytestext.js", "text/javascript; charset=utf-8", bytestext_js),
     PAGE("chart.js", "text/javascript; charset=utf-8", chart_js),
+    PAGE("collection.js", "text/javascript; charset=utf-8", collection_js),
     PAGE("dialogs.js", "text/javascript; charset=utf-8", dialogs_js),
     PAGE("dom.js", "text/javascript; charset=utf-8", dom_js),
     PAGE("drag.js", "text/javascript; charset=utf-8", drag_js),
@@ -120,6 +131,7 @@ static const flotilla_page flotilla_pages[] = {
     PAGE("plan.js", "text/javascript; charset=utf-8", plan_js),
     PAGE("problems.js", "text/javascript; charset=utf-8", problems_js),
     PAGE("route.js", "text/javascript; charset=utf-8", route_js),
+    PAGE("session.js", "text/javascript; charset=utf-8", session_js),
     PAGE("shards.js", "text/javascript; charset=utf-8", shards_js),
     PAGE("table.js", "text/javascript; charset=utf-8", table_js),
     PAGE("theme.js", "text/javascript; charset=utf-8", theme_js),

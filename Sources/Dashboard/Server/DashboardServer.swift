@@ -41,6 +41,7 @@ final class ClusterView: Sendable {
     }
 
     func take(_ observation: Observation) { model.withLock { $0.observe(observation) } }
+    func record(_ check: Answer.Content) { model.withLock { $0.record(check) } }
 
     /// Values share their storage: a copy costs nothing, and who reads it keeps nobody waiting.
     var current: ClusterModel { model.withLock { $0 } }

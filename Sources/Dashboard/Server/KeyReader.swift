@@ -1,9 +1,7 @@
-internal import Bytes
 internal import Client
 internal import FlotillaDashboardModel
 internal import FlotillaDataModel
 internal import FlotillaHTTPService
-internal import FoundationEssentials
 internal import Keyspace
 
 /// Reads keys for people, as a client of the cluster.
@@ -12,12 +10,15 @@ struct KeyReader: Sendable {
     private static let concurrencyMax = 16
     /// A page ends there: it is for people.
     private static let pageBytesMax = 4 << 20
+    /// Also counts the values that are cut or filtered out.
+    private static let readBytesMax: Int = 64 << 20
 
     private static let previewItems: Int = 100
 
     private struct Preview: Sendable {
         var value: [UInt8] = []
         var collection: Answer.CollectionSummary?
+        let type: ValueType
         let version: UInt64
         let remainingMs: UInt64?
     }
@@ -26,7 +27,7 @@ struct KeyReader: Sendable {
     let view: ClusterView
 
     func get(_ question: HTTPQuestion) async throws -> Answer.KeyValue {
-        guard let key = try bytes(question, "key") else { throw APIError(.badRequest, "give key= or keyBase64=") }
+        let key = try key(in: question)
         let found: Preview? = try await preview(key)
         guard let map = view.current.config?.map, map.shardCount > 0 else {
             throw APIError(.unavailable, "no controller has answered yet, so the shard map isn't known")
@@ -39,14 +40,29 @@ struct KeyReader: Sendable {
         return answer
     }
 
-    private func preview(_ key: [UInt8]) async throws -> Preview? {
+    func items(_ request: HTTPQuestion) async throws -> Answer.ItemPage {
+        let key = try key(in: request)
+        let limit = try request.number("limit", 1...1_000, default: 100)
+        let cursor = try request.bytes("cursor") ?? []
+        guard cursor.count <= Limits.keyBytesMax, cursor.first != 0xff else {
+            throw APIError(.badRequest, "the cursor is invalid; give the cursorBase64 of the previous page")
+        }
+        guard let page = try await client.collectionPage(of: key, from: cursor, limit: limit) else {
+            throw APIError(.notFound, "the key is absent or holds a string; get the key to see which")
+        }
+        return Answer.ItemPage(
+            type: page.type.name, elements: page.count, version: page.version, items: page.items, next: page.next)
+    }
+
+    /// - Parameter type: if set, the items of other types are not read.
+    private func preview(_ key: [UInt8], type: ValueType? = nil) async throws -> Preview? {
         let outcome: CommandOutcome = try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)]))
         guard let header = outcome.answers.first?.header else { return nil }
         var preview: Preview = Preview(
-            version: header.version, remainingMs: header.expiry.map { $0 - min($0, outcome.time) })
+            type: header.type, version: header.version, remainingMs: header.expiry.map { $0 - min($0, outcome.time) })
         if case .value(let value, _, _) = outcome.answers[0] {
             preview.value = value
-        } else {
+        } else if type == nil || type == header.type {
             guard let page = try await client.collectionPage(of: key, limit: Self.previewItems) else { return nil }
             preview.value = page.json
             preview.collection = Answer.CollectionSummary(
@@ -56,44 +72,49 @@ struct KeyReader: Sendable {
     }
 
     func scan(_ question: HTTPQuestion) async throws -> Answer.KeyPage {
-        let prefix = try bytes(question, "prefix") ?? []
-        let limit: Int
-        if let text = question.parameter("limit") {
-            guard let number = Int(text), (1...1_000).contains(number) else {
-                throw APIError(.badRequest, "limit=\(text): give a number from 1 to 1000")
-            }
-            limit = number
-        } else {
-            limit = 100
-        }
-        var start = prefix
-        // The next key after `after` is that with a zero byte added.
-        if let after = try bytes(question, "after"), !after.lexicographicallyPrecedes(prefix) { start = after + [0] }
+        let filter = try KeyFilter(question)
         // Keys first: a page of long values from every shard at once would be too much.
         let found = try await client.scan(
-            start: start, end: successor(ofPrefix: prefix) ?? [], limit: limit + 1, keysOnly: true)
-        let keys = found.prefix(limit).map(\.key)
+            start: filter.start, end: filter.end, limit: filter.window + 1, keysOnly: true)
+        let window = found.prefix(filter.window).map(\.key)
+        let candidates = window.filter(filter.matches)
+        let (pairs, consumed) = try await read(candidates.prefix(KeyFilter.readsMax), filter)
+        let examined = consumed < candidates.count ? window.prefix { $0 != candidates[consumed] } : window[...]
+        var page = Answer.KeyPage(pairs: pairs, after: examined.count < found.count ? examined.last : nil)
+        if filter.isSelective { page.examined = examined.count }
+        return page
+    }
+
+    /// Reads keys in order until the page is full or its budget is spent.
+    private func read(_ keys: ArraySlice<[UInt8]>, _ filter: KeyFilter) async throws
+        -> (pairs: [Answer.KeyPage.Pair], consumed: Int)
+    {
         var pairs: [Answer.KeyPage.Pair] = []
-        var shown = 0
-        var read = 0
-        while read < keys.count, shown < Self.pageBytesMax {
-            for (key, preview) in try await values(of: keys[read..<min(read + Self.concurrencyMax, keys.count)]) {
+        var (consumed, shownBytes, readBytes) = (0, 0, 0)
+        while consumed < keys.count, pairs.count < filter.limit, shownBytes < Self.pageBytesMax,
+            readBytes < Self.readBytesMax
+        {
+            let batch = keys.dropFirst(consumed).prefix(Self.concurrencyMax)
+            for (key, preview) in try await values(of: batch, type: filter.type) {
+                readBytes += preview.value.count
+                guard filter.type == nil || filter.type == preview.type else { continue }
+                guard pairs.count < filter.limit else { return (pairs, consumed + batch.prefix { $0 != key }.count) }
                 pairs.append(Answer.KeyPage.Pair(key: key, value: preview.value))
                 pairs[pairs.count - 1].collection = preview.collection
-                shown += key.count + min(preview.value.count, Answer.KeyPage.valueBytesMax)
+                shownBytes += key.count + min(preview.value.count, Answer.KeyPage.valueBytesMax)
             }
-            read = min(read + Self.concurrencyMax, keys.count)
+            consumed += batch.count
         }
-        let isCut = read < keys.count || found.count > limit
-        return Answer.KeyPage(pairs: pairs, after: isCut ? keys[read - 1] : nil)
+        return (pairs, consumed)
     }
 
     /// In order; without those that were deleted since.
-    private func values(of keys: ArraySlice<[UInt8]>) async throws -> [(key: [UInt8], value: Preview)] {
+    private func values(of keys: ArraySlice<[UInt8]>, type: ValueType?) async throws -> [(key: [UInt8], value: Preview)]
+    {
         try await withThrowingTaskGroup(of: (Int, [UInt8], Preview?).self) { group in
             for (number, key) in keys.enumerated() {
                 group.addTask {
-                    let value: Preview? = try await preview(key)
+                    let value: Preview? = try await preview(key, type: type)
                     return (number, key, value)
                 }
             }
@@ -103,13 +124,8 @@ struct KeyReader: Sendable {
         }
     }
 
-    private func bytes(_ question: HTTPQuestion, _ name: String) throws(APIError) -> [UInt8]? {
-        if let text = question.parameter("\(name)Base64") {
-            guard let data = Data(base64Encoded: text) else {
-                throw APIError(.badRequest, "\(name)Base64=\(text) is not Base64")
-            }
-            return Array(data)
-        }
-        return question.parameter(name).map { Array($0.utf8) }
+    private func key(in request: HTTPQuestion) throws(APIError) -> [UInt8] {
+        guard let key = try request.bytes("key") else { throw APIError(.badRequest, "give key= or keyBase64=") }
+        return key
     }
 }

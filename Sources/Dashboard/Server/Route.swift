@@ -14,6 +14,9 @@ enum Route: String {
     case plan = "/api/plan"
     case getKey = "/api/keys/get"
     case scanKeys = "/api/keys/scan"
+    case keyItems = "/api/keys/items"
+    case session = "/api/session"
+    case logout = "/api/actions/logout"
     case moveShard = "/api/actions/move"
     /// `/api/shards/N/content`
     case shardContent
@@ -31,9 +34,9 @@ enum Route: String {
 
     var permission: Permission {
         switch self {
-        case .health: .anyone
+        case .health, .logout: .anyone
         // The cluster checks each key against the viewer's credentials.
-        case .getKey, .scanKeys, .unknownAPI: .authenticated
+        case .getKey, .scanKeys, .keyItems, .session, .unknownAPI: .authenticated
         case .page, .dashboard, .topology, .hosts, .metrics, .moves, .events, .history, .stream, .plan, .shardContent:
             .monitor
         case .moveShard: .admin

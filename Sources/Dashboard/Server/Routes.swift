@@ -24,7 +24,7 @@ struct Routes: Sendable {
         do {
             if let objection = requests.misdirection(question) { throw APIError(.misdirected, objection) }
             let route: Route = Route(path: question.path)
-            if route == .moveShard {
+            if route == .moveShard || route == .logout {
                 guard question.method == "POST" else {
                     throw APIError(.methodNotAllowed, "\(question.path) takes POST", allowed: ["POST"])
                 }
@@ -34,6 +34,8 @@ struct Routes: Sendable {
             } else if question.path.hasPrefix("/api/"), let objection = RequestGuard.objection(toQuestion: question) {
                 throw APIError(.forbidden, objection)
             }
+            // The page confirms a logout here, so a challenge would open a login prompt.
+            if route == .session, Logout.isComplete(question) { return Logout.session(user: "") }
             return try await serve(route, question, for: logins.viewer(of: question, needing: route.permission))
         } catch let error as APIError {
             return .failure(error)
@@ -63,7 +65,7 @@ struct Routes: Sendable {
     // MARK: - Questions
 
     private func serve(_ route: Route, _ question: HTTPQuestion, for viewer: Viewer) async throws -> HTTPAnswer {
-        if ![.health, .page, .hosts, .unknownAPI].contains(route) { await poller.use() }
+        if ![.health, .page, .hosts, .session, .logout, .unknownAPI].contains(route) { await poller.use() }
         let keys: KeyReader = KeyReader(client: viewer.session.keys, view: view)
         switch route {
         case .health: return .text(200, "ok\n")
@@ -79,10 +81,10 @@ struct Routes: Sendable {
         case .metrics: return .json(200, view.current(for: viewer.rights).metrics())
         case .moves: return .json(200, view.current.moves())
         case .events:
-            let limit = try number(question, "limit", 1...1_000, default: 100)
+            let limit = try question.number("limit", 1...1_000, default: 100)
             return .json(200, Answer.Events(events: view.current.events(limit: limit)))
         case .history:
-            let window = try number(question, "window", 1...3_600, default: 300)
+            let window = try question.number("window", 1...3_600, default: 300)
             return .json(200, view.current.history(windowSeconds: window))
         case .stream:
             // Before the first look there is nothing to begin with.
@@ -95,6 +97,9 @@ struct Routes: Sendable {
         case .plan: return .json(200, try plan(question))
         case .getKey: return .json(200, try await keys.get(question))
         case .scanKeys: return .json(200, try await keys.scan(question))
+        case .keyItems: return .json(200, try await keys.items(question))
+        case .session: return Logout.session(user: viewer.rights.user)
+        case .logout: return try Logout.respond(to: question)
         case .shardContent:
             let shard: Substring = question.path.split(separator: "/", omittingEmptySubsequences: false)[3]
             return .json(200, try await content(String(shard), viewer.session.status))
@@ -111,17 +116,6 @@ struct Routes: Sendable {
             else { return nil }
             return viewer.rights.canRead([]) ? frame : try? view.frame(for: viewer.rights)
         }
-    }
-
-    private func number(
-        _ question: HTTPQuestion, _ name: String, _ range: ClosedRange<Int>, default: Int
-    ) throws(APIError) -> Int {
-        guard let text = question.parameter(name) else { return `default` }
-        guard let number = Int(text), range.contains(number) else {
-            throw APIError(
-                .badRequest, "\(name)=\(text): give a number from \(range.lowerBound) to \(range.upperBound)")
-        }
-        return number
     }
 
     private func knownConfig() throws(APIError) -> HeldMap {
@@ -204,8 +198,10 @@ struct Routes: Sendable {
             for await replica in tasks { replicas.append(replica) }
             return replicas.sorted { $0.nodeID < $1.nodeID }
         }
-        return Answer.Content(
+        let check = Answer.Content(
             shardId: shard, groupId: gid, replicas: replicas, memberCount: view.current.voterCount(of: gid))
+        view.record(check)
+        return check
     }
 
     // MARK: - Actions

@@ -7,6 +7,7 @@ import { clock, duration } from "./format.js";
 import { Samples } from "./history.js";
 import { problems, severityMarks } from "./problems.js";
 import { address, onRoute, pageNames, route } from "./route.js";
+import { Session } from "./session.js";
 import { tickTimes, useClock } from "./times.js";
 import { Events, EventList } from "./events.js";
 import { Hosts } from "./hosts.js";
@@ -19,6 +20,7 @@ import { Topology } from "./topology.js";
 const makers = { overview: Overview, hosts: Hosts, topology: Topology, shards: Shards, moves: Moves, events: Events, keys: Keys };
 
 const feed = new Feed();
+const session = new Session(() => feed.stop());
 const context = { feed, samples: new Samples(), events: new EventList(), redraw };
 const panel = document.getElementById("panel");
 const tabs = pageNames.map((name) => document.getElementById(`tab-${name}`));
@@ -38,6 +40,7 @@ function redraw() {
 }
 
 function draw() {
+  if (feed.isStopped) return;
   const { page: name, params } = route();
   remembered[name] = params;
   if (shown.name !== name) openPage(name);
@@ -141,6 +144,7 @@ feed.listeners.push((what) => {
     // Another process of the dashboard numbers its events anew.
     if (appended && feed.data.status.sequence < appended.status.sequence) context.events = new EventList();
     appended = feed.data;
+    session.refresh();
     context.samples.append(feed.data);
     context.events.add(feed.data.events);
   }

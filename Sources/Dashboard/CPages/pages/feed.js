@@ -19,6 +19,7 @@ export class Feed {
   error = null;
   way = "connecting";
   listeners = [];
+  isStopped = false;
   #source = null;
   #timer = 0;
   #pauseMs = firstPauseMs;
@@ -37,6 +38,12 @@ export class Feed {
       if (!document.hidden) this.retryNow();
       else if (this.#source) this.#rest();
     });
+  }
+
+  stop() {
+    this.isStopped = true;
+    this.listeners = [];
+    this.#closeStream();
   }
 
   get intervalMs() {
@@ -65,6 +72,7 @@ export class Feed {
   }
 
   #openStream() {
+    if (this.isStopped) return;
     if (document.hidden) {
       this.#rest();
       return;
@@ -112,7 +120,7 @@ export class Feed {
   }
 
   async #ask() {
-    if (this.#asking) return;
+    if (this.#asking || this.isStopped) return;
     this.#asking = true;
     try {
       const body = await get("/api/dashboard");

@@ -1,25 +1,27 @@
-// Keys: one key's value, or a page of those with a prefix.
+// Keys: one key's value, or a page of those that match a prefix, a pattern and a type.
 
 import { attr, button, el, field, keyed, select, show, text } from "./dom.js";
 import { get } from "./api.js";
 import { asHex, asText, bytesOf, parseHex, toBase64 } from "./bytestext.js";
-import { dialog } from "./dialogs.js";
+import { bytesCell } from "./bytescell.js";
+import { Collection, collectionPreview } from "./collection.js";
 import { bytes, exact, ms, plural } from "./format.js";
 import { change, route } from "./route.js";
 
-const previewBytes = 160;
 const ways = [["text", "text"], ["hex", "hex"]];
-
-/** The largest length up to `most` that doesn't end inside a character of UTF-8; of other bytes, nearly `most`. */
-function wholeCharacters(content, most) {
-  let end = most;
-  while (end > most - 3 && (content[end] & 0xc0) === 0x80) end -= 1;
-  return end;
-}
+const types = [["", "all"], ["string", "string"], ["hash", "hash"], ["list", "list"], ["set", "set"], ["zset", "sorted set"], ["stream", "stream"]];
+// A filtered request examines a limited number of keys, so filling one page may take several.
+const requestsPerPage = 20;
 
 function sizeOf({ collection, bytes: length, truncated }) {
-  const size = collection ? `${collection.type}, ${plural(collection.elements, "element")}` : bytes(length);
-  return truncated || collection?.more ? `${size}, cut` : size;
+  if (collection) return `${collection.type}, ${plural(collection.elements, "element")}`;
+  return truncated ? `${bytes(length)}, cut` : bytes(length);
+}
+
+function scanSummary({ pairs, more, examined }, number) {
+  if (pairs.length === 0 && !more) return number > 1 ? "No more keys." : "No keys.";
+  const rest = !more ? "the last page" : examined ? `${plural(examined, "key")} examined; Next continues the search` : "there are more";
+  return `${plural(pairs.length, "key")} on page ${number}; ${rest}`;
 }
 
 export class Keys {
@@ -28,6 +30,9 @@ export class Keys {
     this.way = params.way === "hex" ? "hex" : "text";
     this.key = el("input", { type: "text", id: "key", class: "wide", autocomplete: "off", spellcheck: "false" });
     this.prefix = el("input", { type: "text", id: "prefix", class: "wide", autocomplete: "off", spellcheck: "false", value: params.prefix });
+    this.pattern = el("input", { type: "text", id: "pattern", class: "wide", autocomplete: "off", spellcheck: "false", placeholder: "*:cart", value: params.pattern });
+    this.type = select(types, params.type ?? "", (value) => change({ type: value }), { id: "type" });
+    this.collection = new Collection((content) => this.#written(content));
     this.typed = select(ways, params.typed === "hex" ? "hex" : "text", (value) => change({ typed: value === "hex" ? "hex" : null }), { id: "typed" });
     this.limit = select([["20", "20"], ["50", "50"], ["100", "100"]], params.limit ?? "50", (value) => change({ limit: value === "50" ? null : value }), { id: "limit" });
     this.shownAs = el("div", { class: "segments", role: "group", "aria-label": "Show bytes as" }, ...ways.map(([name]) =>
@@ -38,7 +43,7 @@ export class Keys {
     this.body = el("tbody");
     this.table = el("div", { class: "scroll", hidden: true, role: "region", tabindex: "0", "aria-label": "Keys" },
       el("table", { class: "pairs" }, el("caption", { class: "hidden", text: "Keys and values" }), el("thead", {}, el("tr", {},
-        ...["Key", "Value", "Bytes"].map((name) => el("th", { scope: "col", class: name === "Bytes" ? "number" : null, text: name })))), this.body));
+        ...["Key", "Value", "Size"].map((name) => el("th", { scope: "col", class: name === "Size" ? "number" : null, text: name })))), this.body));
     // Pages are of what was asked for, whatever stands in the fields by now.
     this.first = button("First page", () => this.#scan([], this.scanSettings));
     this.previous = button("Previous", () => this.#scan(this.afters.slice(0, -1), this.scanSettings));
@@ -48,9 +53,10 @@ export class Keys {
     this.element = el("div", {}, el("h2", { text: "Keys" }),
       el("div", { class: "row" }, field("Keys and prefixes are typed as", this.typed), this.shownAs),
       el("section", { class: "card", "aria-labelledby": "get-title" }, el("h3", { id: "get-title", text: "Get one key" }),
-        form(() => this.#get(), field("Key", this.key), el("button", { type: "submit", class: "primary", text: "Get" })), this.found, this.value),
-      el("section", { class: "card", "aria-labelledby": "scan-title" }, el("h3", { id: "scan-title", text: "Scan by prefix" }),
-        form(() => this.#scan([]), field("Prefix", this.prefix), field("Keys of a page", this.limit), el("button", { type: "submit", class: "primary", text: "Scan" })),
+        form(() => this.#get(), field("Key", this.key), el("button", { type: "submit", class: "primary", text: "Get" })), this.found, this.value, this.collection.element),
+      el("section", { class: "card", "aria-labelledby": "scan-title" }, el("h3", { id: "scan-title", text: "Find keys" }),
+        form(() => this.#scan([]), field("Prefix", this.prefix), field("Pattern (glob)", this.pattern), field("Type", this.type),
+          field("Keys of a page", this.limit), el("button", { type: "submit", class: "primary", text: "Scan" })),
         this.scanned, this.table, this.pager));
     this.pairs = [];
     this.afters = [];
@@ -65,6 +71,7 @@ export class Keys {
     if (route().page === "keys") change({ way: way === "hex" ? "hex" : null });
     for (const node of this.shownAs.children) attr(node, "aria-pressed", String(node.dataset.way === way));
     this.#drawValue();
+    this.collection.draw();
     this.#drawPairs();
   }
 
@@ -84,10 +91,12 @@ export class Keys {
     attr(this.found, "class", "answer");
     this.answer = null;
     show(this.value, false);
+    this.collection.close();
     try {
       const answer = await get("/api/keys/get", asked ?? this.#settings("key", this.key.value));
       if (turn !== this.getTurn) return;
       this.answer = answer;
+      if (answer.collection && this.element.isConnected) this.collection.open(bytesOf(answer, "key"));
     } catch (error) {
       if (turn !== this.getTurn) return;
       attr(this.found, "class", "answer error");
@@ -98,7 +107,7 @@ export class Keys {
 
   #drawValue() {
     const { answer } = this;
-    show(this.value, Boolean(answer?.found));
+    show(this.value, Boolean(answer?.found && !answer.collection));
     if (!answer) return;
     const where = `shard ${answer.shardId}, group ${answer.groupId}`;
     const ends = Number.isFinite(answer.remainingMs) ? `; expires in ${ms(answer.remainingMs)}` : "";
@@ -108,7 +117,7 @@ export class Keys {
       ? `✓ ${name}${sizeOf(answer)}${ends}${version}; ${where}`
       : `${name}Not found; it would be in ${where}`);
     attr(this.found, "title", answer.collection ? null : exact(answer.bytes, " bytes"));
-    if (answer.found) text(this.value, this.#written(bytesOf(answer, "value") ?? new Uint8Array()));
+    if (!this.value.hidden) text(this.value, this.#written(bytesOf(answer, "value") ?? new Uint8Array()));
   }
 
   async #scan(afters, asked) {
@@ -118,16 +127,15 @@ export class Keys {
     const wasDisabled = this.next.disabled;
     this.next.disabled = true;
     try {
-      const settings = asked ?? { ...this.#settings("prefix", this.prefix.value), limit: this.limit.value };
-      if (!asked) change({ prefix: this.prefix.value });
-      const place = afters.length > 0 ? { afterBase64: afters.at(-1) } : {};
-      const page = await get("/api/keys/scan", { ...settings, ...place }, 30000);
+      const settings = asked ?? { ...this.#settings("prefix", this.prefix.value), pattern: this.pattern.value, type: this.type.value, limit: this.limit.value };
+      if (!asked) change({ prefix: this.prefix.value, pattern: this.pattern.value });
+      const page = await this.#search(settings, afters.at(-1), turn);
       if (turn !== this.scanTurn) return;
       this.scanSettings = settings;
       this.pairs = page.pairs;
       this.afters = afters;
       this.pageAfter = page.afterBase64;
-      text(this.scanned, page.pairs.length === 0 ? "No keys." : `${plural(page.pairs.length, "key")} on page ${afters.length + 1}${page.more ? "; there are more" : "; the last page"}`);
+      text(this.scanned, scanSummary(page, afters.length + 1));
       show(this.pager, page.more || afters.length > 0);
       this.first.disabled = this.previous.disabled = afters.length === 0;
       this.next.disabled = !page.more || !page.afterBase64;
@@ -144,6 +152,19 @@ export class Keys {
       text(this.scanned, `✕ ${error.message}`);
       this.next.disabled = wasDisabled;
     }
+  }
+
+  async #search(settings, after, turn) {
+    const found = { pairs: [], examined: 0, afterBase64: after };
+    for (let request = 0; request < requestsPerPage; request += 1) {
+      const place = found.afterBase64 ? { afterBase64: found.afterBase64 } : {};
+      const page = await get("/api/keys/scan", { ...settings, ...place, limit: settings.limit - found.pairs.length }, 30000);
+      Object.assign(found, page, { pairs: [...found.pairs, ...page.pairs], examined: found.examined + (page.examined ?? 0) });
+      const isAbandoned = turn !== this.scanTurn || !this.element.isConnected;
+      if (isAbandoned || !page.more || !page.examined || found.pairs.length >= settings.limit) break;
+      text(this.scanned, `Searching… ${plural(found.examined, "key")} examined`);
+    }
+    return found;
   }
 
   #drawPairs() {
@@ -164,22 +185,13 @@ export class Keys {
   #drawPair(row, pair) {
     const [keyCell, valueCell, size] = row.children;
     const key = bytesOf(pair, "key") ?? new Uint8Array();
-    const value = bytesOf(pair, "value") ?? new Uint8Array();
     if (!keyCell.firstChild) keyCell.append(el("span"), " ", button("Get", () => this.#getPair(row), { class: "small" }));
     row.dataset.key = asHex(key);
     text(keyCell.firstChild, this.#written(key));
     attr(keyCell.children[1], "aria-label", `Get ${asText(key).slice(0, 80)}`);
-    if (!valueCell.firstChild) valueCell.append(el("span", { class: "code" }));
-    const short = value.length > previewBytes;
-    text(valueCell.firstChild, this.#written(short ? value.subarray(0, wholeCharacters(value, previewBytes)) : value) + (short ? "…" : ""));
-    valueCell.children[1]?.remove();
-    if (short) {
-      valueCell.append(button("Whole", () => {
-        const node = dialog(`Value of ${asText(key).slice(0, 80)}`, el("pre", { class: "value", tabindex: "0", text: this.#written(value) }),
-          el("p", { class: "muted", text: pair.collection ? sizeOf(pair) : pair.truncated ? `Truncated; the full value has ${exact(pair.bytes)} bytes.` : "" }),
-          el("div", { class: "actions" }, button("Close", () => node.close(), { class: "primary" })));
-      }, { class: "small", "aria-label": `Whole value of ${asText(key).slice(0, 80)}` }));
-    }
+    const write = (content) => this.#written(content);
+    if (pair.collection) valueCell.replaceChildren(el("span", { class: "code", text: collectionPreview(pair, write) }));
+    else valueCell.replaceChildren(...bytesCell(pair, write, asText(key).slice(0, 80)));
     text(size, sizeOf(pair));
     attr(size, "title", pair.collection ? null : exact(pair.bytes, " bytes"));
   }

@@ -141,6 +141,8 @@ extension Answer {
         public let pairs: [Pair]
         public let more: Bool
         @OrNull public private(set) var afterBase64: String?
+        /// With a filter, the number of keys that it was applied to.
+        public var examined: Int?
 
         /// - Parameter after: where the next page begins, behind this key; `nil` if this is the last one.
         public init(pairs: [Pair], after: [UInt8]?) {
