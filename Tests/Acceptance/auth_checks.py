@@ -306,6 +306,10 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
                 *[(f"/api/{view}", None, [401, 401, 403, 200, 200]) for view in views],
                 *[(f"/api/keys/{read}", None, [401, 401, 200, 200, 200]) for read in ("get?key=a/1", "scan?prefix=a/")],
                 *[(f"/api/keys/{read}", None, [401, 401, 403, 403, 200]) for read in ("get?key=hidden", "scan")],
+                ("/api/keys/scan?pattern=a/*&type=string", None, [401, 401, 200, 200, 200]),
+                ("/api/keys/scan?pattern=*", None, [401, 401, 403, 403, 200]),
+                ("/api/keys/items?key=hidden", None, [401, 401, 403, 403, 404]),
+                ("/api/session", None, [401, 401, 200, 200, 200]),
                 ("/api/actions/move", '{"shardId": 0, "groupId": 100}', [401, 401, 403, 403, 202]),
             ]:
                 statuses = [get(user, path, body).status for user in (None, "nobody", "app", "kim", "root")]

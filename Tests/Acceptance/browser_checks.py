@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 
+from auth_cluster import PASSWORD, AuthCluster, Redis, basic
 from checks import check
 from dashboard_checks import Dashboard
 from harness import ROOT, Cluster, Failure, require, wait_for
@@ -194,3 +195,54 @@ def every_page_has_its_pictures_of_a_real_cluster(engine):
             for path in paths:
                 with open(path, "rb") as file:
                     require(re.match(rb"\x89PNG", file.read(8)) and os.path.getsize(path) > 5000, f"{path} is no picture")
+
+
+@check(["lmdb"], slow="it runs in a browser")
+def a_browser_pages_collections_and_logs_out(engine):
+    cdp, page = pages()
+    with AuthCluster(engine, resp=True).up() as cluster:
+        for user in ("kim", "lee"):
+            cluster.add_user(user, "--monitor", "--read", "a/", password=PASSWORD)
+        cluster.enable()
+        replies = Redis(cluster, "admin").pipeline(
+            ("HSET", "a/hash", '"<b>"', b"\xff"),
+            ("SADD", "a/set", "m"),
+            ("ZADD", "a/zset", 1.5, "m"),
+            ("XADD", "a/stream", "1-0", "f", "v"),
+            ("RPUSH", "a/list", *range(120)),
+        )
+        require(replies == [1, 1, 1, b"1-0", 120], f"{replies}")
+        with cluster.dashboard() as port, cdp.Browser() as browser:
+
+            def status(login):
+                return cluster.https("anonymous", port, "/api/keys/get?key=a/list", login).status
+
+            wait_for("both logins", lambda: status(basic("kim")) == status(basic("lee")) == 200, 60)
+            require(status(basic("~logged-out", "none")) == 401, "the logout placeholder must grant nothing")
+            browser.call("Security.setIgnoreCertificateErrors", ignore=True)
+            browser.log_in("kim", PASSWORD)
+            page.open_page(browser, f"https://127.0.0.1:{port}/", "keys?pattern=a/*set&type=zset", 60)
+            page.has(browser, "#user", "kim", 60)
+            page.activate(browser, "form:has(#prefix) button")
+            page.has(browser, "#scanned", "1 key on page 1", 60)
+            page.has(browser, ".pairs", "m: 1.5")
+            for name, kind, row in [
+                ("hash", "hash", ['"<b>"', "\\xff"]),
+                ("set", "set", ["m"]),
+                ("zset", "zset", ["0", "m", "1.5"]),
+                ("stream", "entry", ["1-0", "fv"]),
+                ("list", "list", ["0", "0"]),
+            ]:
+                rows = page.open_collection(browser, f"a/{name}", kind)
+                require(rows[0] == row, f"{name}: {rows[0]}")
+            for shown in ("51–100 of 120", "101–120 of 120"):
+                page.activate(browser, "#collection .pager button:last-child")
+                page.has(browser, "#collection", shown, 60)
+            require(page.collection_rows(browser, "list")[-1] == ["119", "119"], "the last element is missing")
+
+            page.activate(browser, "#logout")
+            page.has(browser, "main", "You are logged out", 60)
+            # The browser uses these credentials only if it has to prompt again.
+            browser.log_in("lee", PASSWORD)
+            page.activate(browser, "main button")
+            page.has(browser, "#user", "lee", 60)

@@ -4,6 +4,7 @@ import json
 import os
 import sqlite3
 import subprocess
+from urllib.parse import quote
 
 from checks import check
 from dashboard_checks import Dashboard
@@ -157,3 +158,37 @@ def status_counts_a_few_large_or_often_written_keys(engine):
             line.ask("SET", f"large{number}", os.urandom(200_000), "EX", 1000)
         keys = counted()
         require(20 <= keys <= 45, f"31 keys are reported as {keys}")
+
+
+@check(["lmdb"])
+def dashboard_filters_keys_and_pages_items(engine):
+    with small_cluster(engine).up() as cluster, Dashboard(cluster.endpoints) as dashboard:
+        line = Line(cluster.nodes[1].resp_port, timeout=60)
+        names = [f"a{{t}}{number:05}" for number in range(1_100)]
+        for words in [*WRITES, ["MSET", *(word for name in names for word in (name, "v"))]]:
+            require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")
+
+        def pages(path, cursor):
+            found = [dashboard.get(path)]
+            while found[-1]["more"]:
+                require(len(found) < 50, f"{path} does not end")
+                found.append(dashboard.get(f"{path}&{cursor}={quote(found[-1][cursor])}"))
+            return found
+
+        def keys(query):
+            found = pages(f"/api/keys/scan?{query}", "afterBase64")
+            return [[pair["key"] for pair in page["pairs"]] for page in found]
+
+        equal(keys("pattern=*set&limit=1"), [["set"], ["zset"]])
+        equal(keys("type=hash"), [[], ["hash"]])
+        equal(keys("pattern=s*&type=string"), [["string"]])
+        equal(keys("pattern=s*&prefix=z"), [[]])
+        equal(sum(keys("pattern=a*7&limit=20"), []), names[7::10])
+        found = pages("/api/keys/items?key=list&limit=1000", "cursorBase64")
+        cells = [item["cells"][0] for page in found for item in page["items"]]
+        equal(cells[0], {"valueBase64": "/wA=", "bytes": 2, "truncated": False})
+        equal([cell["value"] for cell in cells[4:]], [str(number) for number in range(4200)])
+        for query in ("scan?type=map", "scan?pattern=" + "a" * 1025, "items", "items?key=list&cursorBase64=/w=="):
+            equal(dashboard.ask(f"/api/keys/{query}").status, 400)
+        equal(dashboard.ask("/api/keys/items?key=string").status, 404)
+        equal(dashboard.get("/api/session"), {"user": None})

@@ -54,6 +54,9 @@ def open_page(browser, url, hash_, seconds=20):
     browser.navigate(f"{url}#{hash_}")
     name = hash_.split("?")[0]
     browser.wait_for(f"document.querySelector('#panel[data-page={name}][data-sequence]')", seconds)
+    if name == "hosts":
+        # This page loads its content with a request of its own.
+        browser.wait_for("!/Loading…/.test(panel.innerText) || panel.querySelector('.banner:not([hidden])')", seconds)
 
 
 def drawn(browser, cluster, seconds=15):
@@ -90,6 +93,23 @@ def fill_in(browser, selector, value):
     browser.click(selector)
     browser.evaluate(f"document.querySelector({json.dumps(selector)}).select()")
     browser.type(value)
+
+
+def open_collection(browser, key, kind):
+    """Returns the first page's rows."""
+    set_value(browser, "#key", key)
+    activate(browser, "form:has(#key) button")
+    return collection_rows(browser, kind)
+
+
+def collection_rows(browser, kind):
+    rows = f"[...document.querySelectorAll('#collection [data-kind={kind}] tbody tr')]"
+    return browser.wait_for(f"{rows}.map((row) => [...row.cells].map((cell) => cell.textContent))", 60)
+
+
+def activate(browser, selector):
+    """Clicks an element even if a banner moves it at that moment."""
+    browser.evaluate(f"document.querySelector({json.dumps(selector)}).click()")
 
 
 # What every page keeps
@@ -177,6 +197,77 @@ def memory_stays_bounded(browser):
             counts.append(browser.kept_nodes())
         figure(f"nodes after 15, 30, 45 updates: {counts}")
         expect(counts[2] <= counts[1] + 20, f"nodes grow with updates: {counts}")
+
+
+@check
+def collections_are_paged_tables(browser):
+    odd = b'<img src=x onerror=alert(1)>"\n'
+    shown = '<img src=x onerror=alert(1)>"\\n'
+    with Fixture() as fixture:
+        add = fixture.cluster.add_collection
+        add(b"x:hash", "hash", [[odd, b"\xff"]])
+        add(b"x:set", "set", [[odd]])
+        add(b"x:zset", "zset", [[odd, b"-inf"]])
+        add(b"x:list", "list", [[b"e%d" % number] for number in range(120)])
+        add(b"x:stream", "stream", [[b"entry", b"1-0", b"f", odd], [b"group", odd, b"1-0", b"-1"]])
+        open_page(browser, fixture.url, "keys", 60)
+        for name, kind, row in [
+            ("hash", "hash", [shown, "\\xff"]),
+            ("stream", "entry", ["1-0", "f" + shown]),
+            ("set", "set", [shown]),
+            ("stream", "group", [shown, "1-0", "unknown"]),
+            ("zset", "zset", ["0", shown, "-inf"]),
+            ("list", "list", ["0", "e0"]),
+        ]:
+            rows = open_collection(browser, f"x:{name}", kind)
+            expect(rows[0] == row, f"{kind}: {rows[0]}")
+            expect_no_markup(browser)
+        for button, first in [(3, 50), (3, 100), (2, 50), (1, 0)]:
+            activate(browser, f"#collection .pager button:nth-child({button})")
+            has(browser, "#collection", f": {first + 1}–", 60)
+            expect(collection_rows(browser, "list")[0] == [str(first), f"e{first}"], f"the page at {first} is wrong")
+
+        # Both searches begin with several empty responses.
+        for pattern, kind, summary in [("*set", "", "2 keys"), ("", "hash", "1 key")]:
+            set_value(browser, "#pattern", pattern)
+            set_value(browser, "#type", kind)
+            activate(browser, "form:has(#prefix) button")
+            has(browser, "#scanned", f"{summary} on page 1; the last page", 60)
+        has(browser, ".pairs", f"{shown}: \\xff")
+        clean(browser)
+
+
+@check
+def disagreeing_replicas_are_not_healthy(browser):
+    with Fixture() as fixture:
+        fixture.cluster.groups[100]["nodes"][0].update(healthy=False, disagreement="shard 3 is damaged")
+        open_page(browser, fixture.url, "overview", 60)
+        has(browser, "#banners", "Replicas disagree in 1 group")
+        tiles = text(browser, ":has(> .tile)")
+        expect("Inconsistent" in tiles and "Healthy" not in tiles, tiles)
+        open_page(browser, fixture.url, "topology?group=100&open=100", 60)
+        has(browser, "#panel", "✕ replicas disagree")
+        has(browser, "#panel", "shard 3 is damaged")
+        clean(browser)
+
+
+@check
+def logout_forgets_the_password(_):
+    with Fixture() as fixture, Browser() as browser:
+        fixture.cluster.logins = ["kim:a", "lee:b"]
+        browser.log_in("kim", "a")
+        open_page(browser, fixture.url, "keys", 60)
+        has(browser, "#user", "kim", 60)
+        fixture.cluster.refuses_logout = True
+        activate(browser, "#logout")
+        has(browser, "main", "The logout failed", 60)
+        fixture.cluster.refuses_logout = False
+        activate(browser, "main button")
+        has(browser, "main", "You are logged out", 60)
+        # The browser uses these credentials only if it has to prompt again.
+        browser.log_in("lee", "b")
+        activate(browser, "main button")
+        has(browser, "#user", "lee", 60)
 
 
 @check

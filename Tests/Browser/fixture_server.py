@@ -6,6 +6,7 @@ import argparse
 import base64
 import contextlib
 import datetime
+import fnmatch
 import json
 import math
 import os
@@ -24,6 +25,7 @@ POLICY = ("default-src 'none'; script-src 'self'; style-src 'self'; img-src 'sel
 OPERATIONS = ["get", "scan", "put", "append", "delete", "compareAndSet", "transact"]
 ENGINES = ["rocksdb", "lmdb", "sqlite"]
 GIB = 1 << 30
+LOGGED_OUT = "~logged-out:none"
 
 HOSTILE = [
     b"<script>alert(1)</script>", b"<img src=x onerror=alert(1)>", b"\"><svg onload=alert(1)>", b"javascript:alert(1)",
@@ -54,6 +56,11 @@ class Cluster:
         self.fault = None
         self.frozen = False
         self.posted = []
+        # "user:password" for each user; without any, no login is needed.
+        self.logins = []
+        self.refuses_logout = False
+        # The type and items of each collection, by key.
+        self.collections = {}
         self.streams = 0
         self.started = time.time() - 3 * 3600
         self.controller_error = None
@@ -78,7 +85,7 @@ class Cluster:
         nodes = [{
             "id": number, "address": f"10.0.{gid % 250}.{number + 1}:{port + number}", "role": "Leader" if number == gid % replicas else "Follower",
             "term": 3 + gid % 4, "commitIndex": 40000 + gid, "lastApplied": 40000 + gid, "storageBytes": (2 + (gid * 7 + number) % 9) * 37_000_000,
-            "healthy": True, "lastSeen": None, "groupId": gid, "error": None, "downSince": None, "condition": "",
+            "healthy": True, "disagreement": None, "lastSeen": None, "groupId": gid, "error": None, "downSince": None, "condition": "",
             "engine": ENGINES[number % 3], "version": "0.1.0", "firstIndex": 30000, "lastIndex": 40000 + gid, "lagEntries": 0, "voter": True,
             "storageCapacity": 100 * GIB, "storageFree": 61 * GIB, "reusableBytes": 1_200_000, "shortOfSpace": False,
             "httpAddress": f"10.0.{gid % 250}.{number + 1}:9{port % 1000 + number:03d}", "startedAt": stamp(self.started), "leaderChanges": 1 + gid % 3,
@@ -203,6 +210,12 @@ class Cluster:
             self._event("move", "info", f"shard {number} has moved to group {move['to']}", move["to"], None, number)
         self.update()
 
+    def add_collection(self, key, kind, items):
+        self.collections[key] = kind, items
+        cells = [[self.bytes("value", cell) for cell in item] for item in items[:100]]
+        preview = [[cell.get("value", {"base64": cell.get("valueBase64")}) for cell in item] for item in cells]
+        self.keys[key] = json.dumps(preview).encode()
+
     def lose_controller(self, error):
         with self.lock:
             self.controller_error = error and (error, stamp(time.time()))
@@ -287,7 +300,10 @@ class Cluster:
             where = {"shardId": len(key) % len(self.shards), "groupId": 100}
             if key not in self.keys:
                 return {**self.bytes("key", key), "found": False, "value": None, "bytes": None, "truncated": False, **where}
-            return {**self.bytes("key", key), "found": True, **self.bytes("value", self.keys[key]), "bytes": len(self.keys[key]), "truncated": False, "version": 7, "remainingMs": None, **where}
+            return {**self.bytes("key", key), "found": True, **self.bytes("value", self.keys[key]), "bytes": len(self.keys[key]), "truncated": False, "version": 7, "remainingMs": None, **where,
+                    **self.summary(key)}
+        if path == "/api/keys/items":
+            return self.items(one)
         if path == "/api/keys/scan":
             return self.scan(one)
         raise Refusal(404, "not-found", f"there is no {path}")
@@ -336,13 +352,31 @@ class Cluster:
         except UnicodeDecodeError:
             return {f"{name}Base64": base64.b64encode(content).decode()}
 
+    def summary(self, key):
+        kind, items = self.collections.get(key, (None, []))
+        return {"collection": {"type": kind, "elements": len(items), "more": len(items) > 100}} if kind else {}
+
+    def items(self, one):
+        kind, items = self.collections[base64.b64decode(one["keyBase64"])]
+        start = int(base64.b64decode(one["cursorBase64"]) or 0)
+        end = start + int(one["limit"])
+        rows = [[{**self.bytes("value", cell), "bytes": len(cell)} for cell in item] for item in items[start:end]]
+        return {"type": kind, "elements": len(items), "version": 7, "more": end < len(items),
+                "items": [{"cells": cells, "omittedCells": 0} for cells in rows],
+                "cursorBase64": base64.b64encode(b"%d" % end).decode() if end < len(items) else None}
+
     def scan(self, one):
         decoded = lambda name: base64.b64decode(one[name + "Base64"]) if name + "Base64" in one else one.get(name, "").encode()
         prefix, after, limit = decoded("prefix"), decoded("after"), int(one.get("limit", 100))
         keys = sorted(key for key in self.keys if key.startswith(prefix) and (not after or key > after))
-        shown, more = keys[:limit], len(keys) > limit
-        return {"pairs": [{**self.bytes("key", key), **self.bytes("value", self.keys[key]), "bytes": len(self.keys[key]), "truncated": False} for key in shown],
-                "more": more, "afterBase64": base64.b64encode(shown[-1]).decode() if more else None}
+        window, pattern, kind = keys[:limit], decoded("pattern"), one.get("type")
+        shown = [key for key in window if fnmatch.fnmatchcase(key, pattern or b"*")
+                 and (not kind or kind == self.collections.get(key, ["string"])[0])]
+        more = len(keys) > limit
+        return {"pairs": [{**self.bytes("key", key), **self.bytes("value", self.keys[key]), "bytes": len(self.keys[key]), "truncated": False,
+                           **self.summary(key)} for key in shown],
+                **({"examined": len(window)} if pattern or kind else {}),
+                "more": more, "afterBase64": base64.b64encode(window[-1]).decode() if more else None}
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -358,6 +392,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.send_header("Content-Security-Policy", POLICY)
         self.send_header("X-Content-Type-Options", "nosniff")
+        self.send_header("Referrer-Policy", "no-referrer")
         self.send_header("Cache-Control", "no-store")
         for name, value in headers.items():
             self.send_header(name, value)
@@ -381,12 +416,25 @@ class Handler(BaseHTTPRequestHandler):
             return True
         return False
 
+    @property
+    def login(self):
+        return base64.b64decode(self.headers.get("Authorization", "").removeprefix("Basic ")).decode()
+
+    def challenge(self):
+        self.send(401, "application/json", b"{}", **{"WWW-Authenticate": 'Basic realm="Flotilla", charset="UTF-8"'})
+
     def do_GET(self):
         parts = urlsplit(self.path)
         try:
             if self.misbehaves(parts.path):
                 return
-            if parts.path == "/api/stream":
+            if parts.path == "/api/session" and self.login == LOGGED_OUT:
+                self.send_json(200, {"user": None})
+            elif self.cluster.logins and self.login not in self.cluster.logins:
+                self.challenge()
+            elif parts.path == "/api/session":
+                self.send_json(200, {"user": self.login.partition(":")[0] or None})
+            elif parts.path == "/api/stream":
                 self.stream()
             elif parts.path.startswith("/api/"):
                 with self.cluster.lock:
@@ -442,6 +490,10 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if self.path == "/api/actions/logout":
+            if self.cluster.refuses_logout or self.headers["Origin"] != f"http://{self.headers['Host']}":
+                return self.refuse(Refusal(403, "forbidden", "the logout is refused"))
+            return self.send_json(200, {"user": None}) if self.login == LOGGED_OUT else self.challenge()
         cluster = self.cluster
         with cluster.lock:
             cluster.posted.append({"path": self.path, "action": self.headers.get("X-Flotilla-Action"), "type": self.headers.get("Content-Type"), "body": json.loads(body)})
