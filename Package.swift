@@ -135,6 +135,8 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
+    // Operation mixes and key distributions, shared by the cluster and engine benchmarks. Pure.
+    .target(name: "FlotillaWorkloads", path: "Sources/Bench/Workloads", swiftSettings: settings),
     // `flotilla bench engines`: the engines beside each other, and beside their C libraries.
     .target(
         name: "FlotillaEngineBench",
@@ -474,7 +476,7 @@ if !coreOnly {
             name: "DashboardTests", dependencies: ["FlotillaDashboard", "FlotillaHTTPService"],
             swiftSettings: tests),
         .target(
-            name: "FlotillaBench", dependencies: ["Bytes", "Client", "Keyspace", histogram],
+            name: "FlotillaBench", dependencies: ["Bytes", "Client", "FlotillaWorkloads", "Keyspace", histogram],
             path: "Sources/Bench/Cluster",
             swiftSettings: settings),
         .systemLibrary(
@@ -495,7 +497,7 @@ if !coreOnly {
                 "FlotillaCYAML",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
-                "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect",
+                "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect", "FlotillaWorkloads",
                 "FlotillaInspectCommands",
                 "FlotillaRestoreCommands",
                 "FlotillaServer", "FlotillaSharding", "RaftLog", "Engines", "Keyspace", argumentParser, logging,
@@ -517,7 +519,7 @@ if !coreOnly {
             name: "CommandTests",
             dependencies: [
                 "FlotillaBench", "FlotillaClientCommands", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands",
-                "FlotillaInspect", argumentParser,
+                "FlotillaInspect", "FlotillaInspectCommands", "FlotillaWorkloads", argumentParser,
             ],
             swiftSettings: tests),
     ]

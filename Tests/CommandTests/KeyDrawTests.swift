@@ -1,4 +1,4 @@
-import FlotillaBench
+import FlotillaWorkloads
 import Foundation
 import Testing
 

@@ -1,4 +1,5 @@
 import FlotillaBench
+import FlotillaWorkloads
 import Keyspace
 import Testing
 

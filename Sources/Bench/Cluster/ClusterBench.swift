@@ -1,4 +1,5 @@
 public import Client
+public import FlotillaWorkloads
 internal import FoundationEssentials
 internal import Glibc
 internal import Histogram
@@ -7,16 +8,7 @@ internal import Synchronization
 /// Concurrent callers against a cluster: in a closed loop, or at a rate of their own.
 public struct ClusterBench: Sendable {
     /// What callers do.
-    public enum Work: String, CaseIterable, Sendable {
-        case put, get
-        /// Half gets, half puts.
-        case mix
-        /// Writes every key of the data set once, in batches.
-        case load
-        case ycsbA = "ycsb-a", ycsbB = "ycsb-b", ycsbC = "ycsb-c", ycsbE = "ycsb-e", ycsbF = "ycsb-f"
-
-        package var isYCSB: Bool { rawValue.hasPrefix("ycsb") }
-    }
+    public typealias Work = OperationMix
 
     public var work: Work = .put
     public var clients = 16

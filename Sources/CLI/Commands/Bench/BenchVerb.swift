@@ -4,6 +4,7 @@ import FlotillaBench
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaEngineBench
+import FlotillaWorkloads
 internal import Keyspace
 
 struct BenchVerb: AsyncParsableCommand {
@@ -102,7 +103,7 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.seconds = min(seconds, ArgumentLimits.waitSecondsMax)
                 bench.count = count
                 bench.keySpace = keySpace
-                bench.skew = zipf ?? (bench.work.isYCSB ? 0.99 : 0)
+                bench.skew = zipf ?? (bench.work.isYCSB ? OperationMix.ycsbSkew : 0)
                 bench.usesDataSet = loaded || bench.work.isYCSB || bench.work == .load
                 bench.seed = seed &+ UInt64(results.count) << 32
                 bench.usesHashTags = !untagged

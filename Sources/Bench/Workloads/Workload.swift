@@ -13,12 +13,12 @@ package struct Workload: Sendable {
     /// Multiplying by this prime spreads the popular keys over the key space.
     private static let scatter: UInt128 = (1 << 61) - 1
 
-    private let work: ClusterBench.Work
+    private let work: OperationMix
     private let keyCount: Int
     private let scatters: Bool
     private var draw: KeyDraw
 
-    package init(_ work: ClusterBench.Work, keyCount: Int, skew: Double, scatters: Bool, seed: UInt64) {
+    package init(_ work: OperationMix, keyCount: Int, skew: Double, scatters: Bool, seed: UInt64) {
         (self.work, self.keyCount, self.scatters) = (work, keyCount, scatters)
         draw = KeyDraw(count: keyCount, exponent: skew, seed: seed)
     }
@@ -51,7 +51,7 @@ package struct Workload: Sendable {
     }
 
     /// Incompressible bytes.
-    mutating func value(bytes: Int) -> [UInt8] {
+    package mutating func value(bytes: Int) -> [UInt8] {
         let words: [UInt64] = (0..<(bytes + 7) / 8).map { _ in draw.bits() }
         return words.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[..<bytes])) }
     }
