@@ -141,7 +141,8 @@ var targets: [Target] = [
     .target(
         name: "FlotillaEngineBench",
         dependencies: [
-            "FlotillaCommandSupport", "Engines", "Bytes", argumentParser, histogram,
+            "FlotillaCommandSupport", "FlotillaInspect", "FlotillaWorkloads", "Engines", "Bytes", argumentParser,
+            histogram,
             .target(name: "FlotillaCRocksDB", condition: .when(traits: ["RocksDB"])),
             .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
             .target(name: "FlotillaCSQLite", condition: .when(traits: ["SQLite"])),

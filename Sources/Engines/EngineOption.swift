@@ -46,6 +46,14 @@ package enum EngineOption: String, CaseIterable, Sendable {
         }
     }
 
+    /// Whether `NAME=VALUE` names an option of this engine. The value is not checked.
+    package static func isSupported(_ setting: String, by kind: EngineKind) -> Bool {
+        let name = setting.prefix { $0 != "=" }.filter { !$0.isWhitespace }
+        return EngineOption(rawValue: normalized(String(name)))?.applies(to: kind) ?? false
+    }
+
+    private static func normalized(_ name: String) -> String { name.lowercased().replacing("-", with: "_") }
+
     static func parse(_ settings: [String], for kind: EngineKind) throws(Invalid) -> [EngineOption: Int] {
         var values: [EngineOption: Int] = [:]
         for setting in settings {
@@ -53,7 +61,7 @@ package enum EngineOption: String, CaseIterable, Sendable {
                 $0.split(whereSeparator: \.isWhitespace).joined(separator: " ")
             }
             guard parts.count == 2 else { throw Invalid("\(setting.debugDescription) is not NAME=VALUE") }
-            let name: String = parts[0].lowercased().replacing("-", with: "_")
+            let name: String = normalized(parts[0])
             guard let option = EngineOption(rawValue: name), option.applies(to: kind) else {
                 let weakens: Bool =
                     EngineOption(rawValue: name) == nil && durabilityWords.contains { name.contains($0) }

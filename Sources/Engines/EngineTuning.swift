@@ -56,6 +56,11 @@ package struct EngineTuning: Sendable, Equatable {
     /// Includes the write buffers that are being flushed.
     package var memtableBytesMax: Int { writeBufferBytes * 3 / 2 }
 
+    /// The read connections that SQLite keeps open. They share half of the block cache.
+    var idleReadersMax: Int { readThreads + 4 }
+    package var readerCacheKibibytes: Int { (blockCacheBytes / 2 / idleReadersMax) >> 10 }
+    package var writerCacheKibibytes: Int { min(blockCacheBytes / 2, 256 << 20) >> 10 }
+
     /// The rest of the write buffers is for rows that are not yet durable, and for copies held by snapshots.
     var journalBytes: Int { writeBufferBytes * 2 / 5 }
 }

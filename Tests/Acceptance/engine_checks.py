@@ -5,9 +5,12 @@ import os
 import random
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
+from pathlib import Path
 
+from browser_checks import pages
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, Unsupported, built, own_mounts, require, wait_for
 
@@ -195,13 +198,85 @@ def the_engine_benchmark_runs(engine):
             require(word in text, f"{word} is not in the JSON")
         with open(report) as file:
             page = file.read()
-        require("<svg" in page and "http" not in page.replace("http://www.w3.org", ""), "the report is not self-contained")
+        require("<svg" in page and "http" not in page.replace("http-equiv", ""), "the report is not self-contained")
         code, _, err = flotilla("bench", "engines", "--engines", "rockdb")
         require(code == 64 and "rocksdb" in err, f"a mistyped engine: {code} {err}")
         with open(os.path.join(place, "something"), "w"):
             pass
         code, _, err = flotilla("bench", "engines", "--work", "get", "--directory", place)
         require(code != 0 and "empty" in err, f"a directory that is in use: {code} {err}")
+
+
+BRIEF_BENCHMARK: list[str] = ["bench", "engines", "--batch=4", "--rounds=2", "--seconds=0.01"]
+
+
+def file_contents(directory: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+@check(["all"])
+def engine_benchmark_reports_on_a_backup(engine: str) -> None:
+    source = Path(ROOT, "Tests/Fixtures/archive-3-users/backup")
+    with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:
+        page, baseline, work = (Path(place, name) for name in ("report.html", "baseline.json", "work"))
+        run = [*BRIEF_BENCHMARK, f"--from={source}", f"--directory={work}"]
+        code, out, err = flotilla(*run, "--work=get", "-w", "json")
+        require(code == 0 and "1/1 get" in err, f"exit {code}, or no progress: {err}")
+        baseline.write_text(out)
+        code, out, err = flotilla(
+            *run, "--work=get,get-cold,transfer,log-apply,read-while-writing,ycsb-a,queue", "--cache-size=32",
+            f"--baseline={baseline}", f"--html={page}")
+        require(code == 0 and out.startswith("RESULT") and not work.exists(), f"exit {code}: {out}{err}")
+        require("differs in cache: 256 MiB, now 32 MiB" in err, f"no warning about the baseline: {err}")
+        with pages()[0].Browser() as browser:
+            browser.navigate(page.as_uri())
+            browser.wait_for("document.readyState === 'complete' && !!document.querySelector('polyline')", 120)
+            summary = browser.evaluate("document.querySelector('table').innerText")
+            for measure in ("Write throughput", "Read p99", "Disk space", "Migration time"):
+                require(measure in summary, f"the first table lacks {measure}: {summary}")
+            text = browser.evaluate("document.body.innerText")
+            require("Compared with the baseline" in text and "fsync" in text, f"the page is incomplete: {text}")
+            require(not browser.errors and not browser.failed_requests, f"{browser.errors} {browser.failed_requests}")
+
+        # A background job inherits an ignored SIGINT.
+        endless = ["env", "--default-signal=INT", PROGRAM, *run, "--work=get", "--seconds=600"]
+        with subprocess.Popen(endless, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+            try:
+                wait_for("the last engine's files", lambda: list(work.glob("*/sqlite/engine")), 120)
+                modes = [path.stat().st_mode & 0o777 for path in work.iterdir()]
+                process.send_signal(signal.SIGINT)
+                code = process.wait(120)
+            finally:
+                process.terminate()
+        require(modes == [0o700] and code == 130 and not work.exists(), f"modes {modes}, exit {code}, or files remain")
+
+
+@check(["lmdb"])
+def engine_benchmark_protects_a_nodes_data(engine: str) -> None:
+    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2, resp=True).up() as cluster:
+        node = cluster.group(100)[0]
+        source, work = Path(node.directory), Path(cluster.path, "work")
+
+        def run(expected_code: int, expected_text: str) -> None:
+            code, out, err = flotilla(*BRIEF_BENCHMARK, "--work=get", f"--from={source}", f"--directory={work}")
+            require(code == expected_code and expected_text in out + err, f"exit {code}: {out}{err}")
+            require("secret" not in out + err and b"secret".hex() not in out + err, f"data is shown: {out}{err}")
+            require(not work.exists(), "temporary files remain")
+
+        run(69, "is in use")
+        node.kill(signal.SIGTERM)
+        run(1, "holds no keys")
+        node.start()
+        wait_for("a put", lambda: cluster.cli("kv", "put", "secret-key", "secret-value")[0] == 0)
+        hset = ["redis-cli", "-p", str(node.resp_port), "HSET", "secret-hash", "a", "1", "b", "2", "c", "3"]
+        wait_for("a hash", lambda: subprocess.run(hset, capture_output=True, timeout=60).stdout.strip().isdigit())
+        node.kill(signal.SIGTERM)
+        before = file_contents(source)
+        run(0, "directory, 5 of 5 rows")
+        require(file_contents(source) == before, "the source changed")
+        data = source / "engine/data.mdb"
+        data.write_bytes(before[data].replace(b"secret-value", b"secret-VALUE"))
+        run(2, "is damaged")
 
 
 # Of a put in a batch of 32, without what the network needs: 2.8, 2.5 and 7.3 were counted, and libraries differ a little.

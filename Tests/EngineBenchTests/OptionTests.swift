@@ -46,9 +46,30 @@ import Testing
         #expect(refusal("--work", "fly").hasSuffix("not \"fly\"."))
         #expect(refusal("--seconds", "0") == "--seconds takes 0.01 to 600, not 0.0.")
         #expect(refusal("--rounds", "0") == "--rounds takes 1 to 1000, not 0.")
-        #expect(refusal("--keys", "10") == "--keys takes 1000 to 10000000, not 10.")
+        #expect(refusal("--keys", "10") == "--keys takes 1000 to 1000000000, not 10.")
         #expect(refusal("--directory", "/").contains("is not empty"))
         #expect(refusal("--html", "/nowhere/at/all.html") == "--html: /nowhere/at can't be written to.")
+    }
+
+    @Test func eachEngineGetsTheOptionsThatItHas() throws {
+        let tunings = try plan("--cache-size=64", "--engine-option=Block-Size=8192", "--engine-option=readahead=1")
+            .tunings
+        #expect(tunings[.rocksdb]?.overrides == [.blockBytes: 8_192])
+        #expect(tunings[.lmdb]?.overrides == [.readahead: 1])
+        #expect(tunings[.sqlite]?.overrides == [:] && tunings[.sqlite]?.writeBufferBytes == 16 << 20)
+        #expect(refusal("--engine-option=readahead=2").contains("takes 0 to 1"))
+        #expect(refusal("--engine-option=readahead=1", "--engines=sqlite").contains("not supported"))
+        #expect(refusal("--engine-option=sync=0").contains("durability"))
+        #expect(refusal("--cache-size=1").contains("takes 32 to"))
+    }
+
+    @Test func sourceAndBaselineOptionsAreValidated() {
+        #expect(refusal("--from=/usr", "--value-sizes=16").contains("omit --value-sizes"))
+        #expect(refusal("--from=/usr", "--work=get,memory").contains("generates its own data"))
+        #expect(refusal("--from=/usr/", "--directory=/usr/no/such").contains("inside the source"))
+        #expect(refusal("--from=/usr", "--directory=/usr-other").isEmpty)
+        #expect(refusal("--baseline=/usr").contains("not a regular file"))
+        #expect(refusal("--baseline=/no/such").contains("-w json"))
     }
 
     @Test func aSubjectIsAnEngineAndMayBeRaw() {
@@ -78,10 +99,11 @@ import Testing
         for round in 0..<6 { #expect(Set(plan.order(round: round)) == Set(plan.subjects)) }
     }
 
-    @Test func largeValuesMeanFewerKeys() {
+    @Test func largeValuesMeanFewerKeysOnlyByDefault() {
         var plan = BenchPlan()
-        plan.keys = 100_000
         #expect(plan.loadedKeys(256) == 100_000)
         #expect(plan.loadedKeys(65_536) == (512 << 20) / (65_536 + 16))
+        plan.keys = 100_000
+        #expect(plan.loadedKeys(65_536) == 100_000)
     }
 }

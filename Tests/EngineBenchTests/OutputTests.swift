@@ -33,7 +33,7 @@ import Testing
 
     @Test func tableHasALineForEachResultAndOneTableForTheRest() {
         #expect(
-            TableOutput.render(report) == """
+            TableOutput.render(report).drop { $0 != "#" } == """
                 # command: flotilla bench engines <&>
                 # cores: 2
                 WORK   VALUE  BATCH  DURABILITY  ENGINE    KEYS/S     OF RAW  P50 µS  P99 µS  P99.9 µS  CPU MS/1000  WRITTEN/BYTE  ANON MIB  DISK MIB
@@ -58,6 +58,15 @@ import Testing
         #expect(lines[3].hasPrefix("drop,256,,buffered,sqlite,wrapped,1,1,0,"))
         #expect(lines[3].hasSuffix(",1.5"))
         #expect(CSVOutput.line(["a,b", "\"", "c"]) == "\"a,b\",\"\"\"\",c")
+    }
+
+    @Test func csvKeepsThePositionsOfReleasedColumns() {
+        var round = RoundResult()
+        round.figures = [Figure(name: "new", value: 1, unit: "")]
+        var extended = report
+        extended.results.insert(
+            CellResult(Cell(workload: .getCold, valueBytes: 256), SubjectName(.lmdb), [round]), at: 0)
+        #expect(CSVOutput.render(extended).hasPrefix(CSVOutput.render(report).prefix { $0 != "\n" } + ",new\n"))
     }
 
     @Test func jsonHasTheSameNumbers() throws {

@@ -30,10 +30,13 @@ import Testing
                 #expect(result.latencies.count > 0 && result.keys > 0 && result.busyNanoseconds > 0, "\(cell)")
             } else {
                 // Memory has nothing to copy; LMDB called in C keeps what is buffered in one thread's transaction.
-                let lacks: [SubjectName: Workload] = [
-                    SubjectName(.memory): .checkpoint, SubjectName(.lmdb, isRaw: true): .drop,
+                let lacks: [SubjectName: [Workload]] = [
+                    SubjectName(.memory): [.checkpoint, .getCold],
+                    SubjectName(.lmdb, isRaw: true): [.drop, .ycsbA, .ycsbB, .ycsbE, .ycsbF],
                 ]
-                #expect(lacks[subject] == cell.workload)
+                #expect(
+                    lacks[subject, default: []].contains(cell.workload)
+                        || subject.description.hasSuffix("raw") && cell.workload == .getCold)
             }
         }
         try runner.unload()

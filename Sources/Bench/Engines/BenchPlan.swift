@@ -1,4 +1,5 @@
 package import Engines
+internal import FlotillaWorkloads
 
 /// What is measured.
 package enum Workload: String, CaseIterable, Codable, Sendable {
@@ -28,14 +29,26 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     case memory
     /// The portable chunk, encoded and decoded in memory.
     case portable
+    /// Gets with empty engine caches and an empty page cache.
+    case getCold = "get-cold"
+    /// Concurrent readers beside a writer.
+    case readWhileWriting = "read-while-writing"
+    case ycsbA = "ycsb-a", ycsbB = "ycsb-b", ycsbC = "ycsb-c", ycsbE = "ycsb-e", ycsbF = "ycsb-f"
+    /// Appends at the tail, and reads and deletes at the head.
+    case queue
 
-    /// Everything but what takes minutes or has no engine in it.
-    static let usual = allCases.filter { $0 != .memory && $0 != .portable }
+    /// Leaves out what takes minutes, uses no engine, or resembles another workload.
+    static let usual: [Workload] = allCases.filter { ![.memory, .portable, .ycsbC, .ycsbF].contains($0) }
 
-    var isRead: Bool {
+    var needsWarmUp: Bool { dataCopies == 1 && self != .getCold }
+
+    /// How many copies of the data set an engine has on disk during this workload.
+    var dataCopies: Int {
         switch self {
-        case .get, .getMiss, .snapshotGet, .multiGet, .scan: true
-        default: false
+        case .memory, .portable: 0
+        case .export, .checkpoint, .drop: 2
+        case .ingest, .transfer: 3
+        default: 1
         }
     }
 
@@ -94,9 +107,18 @@ package struct BenchPlan: Sendable {
     package var valueSizes = [256]
     package var batches = [1, 32, 256]
     /// Seconds of one round.
-    package var seconds = 0.5
-    var rounds = 5
-    package var keys = 100_000
+    package var seconds: Double = 0.2
+    var rounds: Int = 4
+    /// Keys to generate, or rows to sample from the source. `nil` selects the default.
+    package var keys: Int?
+    /// Replaces the generated data.
+    private(set) var source: SourceCopy?
+    /// YCSB clients, and readers beside the writer.
+    var threads: Int = 2
+    var skew: Double = OperationMix.ycsbSkew
+    var cacheMebibytes: Int = 256
+    var engineOptions: [String] = []
+    package var tunings: [EngineKind: EngineTuning] = [:]
     /// Families of the memory workload.
     package var families = 256
     /// Bytes of keys and values that the memory workload fills.
@@ -105,17 +127,24 @@ package struct BenchPlan: Sendable {
 
     package init() {}
 
+    static let typicalBatch: Int = 32
+    private static let defaultKeys: Int = 100_000
+
     enum Limits {
         /// LMDB and the log want more than a few bytes; beyond 64 KiB the disk alone is measured.
         static let valueBytes = 16...65_536
         static let batch = 1...65_536
-        static let keys = 1_000...10_000_000
+        static let keys = 1_000...1_000_000_000
         static let families = 1...4_096
         static let rounds = 1...1_000
         static let seconds = 0.01...600.0
         static let fillMiB = 1...65_536
-        /// Keys and values loaded at most, so that large values don't fill the disk.
-        static let loadedBytesMax = 512 << 20
+        static let threads: ClosedRange<Int> = 1...128
+        static let skew: ClosedRange<Double> = 0...10
+        /// Without `--keys`, large values mean fewer keys.
+        static let defaultBytesMax: Int = 512 << 20
+        /// Limits the batches of a source with large rows.
+        static let batchBytesMax: Int = 16 << 20
     }
 
     /// Every engine and, with `raw`, its C library beside it. The memory engine has none.
@@ -128,15 +157,34 @@ package struct BenchPlan: Sendable {
 
     /// Keys that are loaded at a value size.
     package func loadedKeys(_ valueBytes: Int) -> Int {
-        max(1_000, min(keys, Limits.loadedBytesMax / (valueBytes + Dataset.keyBytes)))
+        source?.rows ?? keys ?? min(Self.defaultKeys, Limits.defaultBytesMax / (valueBytes + Dataset.keyBytes))
+    }
+
+    func loadedBytes(_ valueBytes: Int) -> Int {
+        source?.bytes ?? loadedKeys(valueBytes) * (valueBytes + Dataset.keyBytes)
+    }
+
+    /// Runs on the source's rows. Results are labelled with their mean value size.
+    package mutating func use(_ source: SourceCopy) {
+        self.source = source
+        valueSizes = [source.valueBytes / source.rows]
+    }
+
+    /// Allows for the timed work, and for loading or copying the data at 256 KiB/s.
+    func requestTimeoutSeconds(_ cell: Cell) -> Double {
+        let bytes = cell.workload == .memory ? fillBytes : loadedBytes(cell.valueBytes)
+        return 600 + 2 * seconds + churnSeconds + Double(bytes >> 18)
     }
 
     /// Reads first, on data that has settled; what changes the data last.
     package func cells(_ valueBytes: Int) -> [Cell] {
         let order: [Workload] = [
-            .portable, .get, .getMiss, .snapshotGet, .multiGet, .scan, .export, .ingest, .transfer, .checkpoint,
-            .write, .logApply, .drop, .memory,
+            .portable, .get, .getMiss, .snapshotGet, .multiGet, .scan, .ycsbC, .getCold, .export, .ingest, .transfer,
+            .checkpoint, .write, .logApply, .readWhileWriting, .ycsbB, .ycsbA, .ycsbF, .ycsbE, .queue, .drop, .memory,
         ]
+        let batchMax = source.map { max(1, Limits.batchBytesMax / ($0.bytes / $0.rows)) } ?? .max
+        let batches = batches.map { min($0, batchMax) }.distinct
+        let typicalBatch = min(Self.typicalBatch, batchMax)
         return order.filter(workloads.contains).flatMap { workload -> [Cell] in
             switch workload {
             case .write:
@@ -145,7 +193,11 @@ package struct BenchPlan: Sendable {
                 }
             case .logApply:
                 return batches.map { Cell(workload: workload, valueBytes: valueBytes, batch: $0, isSynced: true) }
-            case .multiGet: return [Cell(workload: workload, valueBytes: valueBytes, batch: 32)]
+            case .multiGet: return [Cell(workload: workload, valueBytes: valueBytes, batch: typicalBatch)]
+            case .readWhileWriting, .queue:
+                return [Cell(workload: workload, valueBytes: valueBytes, batch: typicalBatch, isSynced: true)]
+            case .ycsbA, .ycsbB, .ycsbE, .ycsbF:
+                return [Cell(workload: workload, valueBytes: valueBytes, isSynced: false)]
             case .scan: return [Cell(workload: workload, valueBytes: valueBytes, batch: 1_000)]
             case .drop:
                 return [false, true].map { Cell(workload: workload, valueBytes: valueBytes, isSynced: $0) }

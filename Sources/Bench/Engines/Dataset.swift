@@ -5,6 +5,7 @@ enum BenchFamily {
     static let meta: UInt64 = 4
     static let incoming: UInt64 = 5
     static let doomed: UInt64 = 6
+    static let queue: UInt64 = 7
     /// The memory workload has its own engine; its families count up from here.
     static let many: UInt64 = 100
 }
@@ -27,8 +28,8 @@ package struct Randomness {
     package mutating func below(_ bound: Int) -> Int { Int(next().multipliedFullWidth(by: UInt64(bound)).high) }
 }
 
-/// Keys and values of one value size.
-package struct Dataset {
+/// Numbered rows in key order: generated with one value size, or taken from a source.
+package struct Dataset: Sendable {
     /// Eight bytes that all share and eight that count, so that keys have an order and a common start as real ones.
     package static let keyBytes = 16
     private static let start = Array("bench:k/".utf8)
@@ -38,8 +39,14 @@ package struct Dataset {
     let keys: Int
     let valueBytes: Int
     let values: [[UInt8]]
+    let source: SourceRows?
+
+    init(_ source: SourceRows, meanValueBytes: Int) {
+        (keys, valueBytes, values, self.source) = (source.count, meanValueBytes, [], source)
+    }
 
     init(keys: Int, valueBytes: Int) {
+        source = nil
         self.keys = keys
         self.valueBytes = valueBytes
         var random = Randomness(UInt64(valueBytes))
@@ -49,8 +56,32 @@ package struct Dataset {
         }
     }
 
-    /// Bytes of one key and value.
+    /// Bytes of one generated key and value.
     var recordBytes: Int { Self.keyBytes + valueBytes }
+
+    var totalBytes: Int { bytes(rows: 0..<keys) }
+
+    func bytes(rows: Range<Int>) -> Int {
+        source.map { $0.offset(rows.upperBound) - $0.offset(rows.lowerBound) } ?? rows.count * recordBytes
+    }
+
+    func valueBytes(row: Int) -> Int { source?.value(row).count ?? valueBytes }
+
+    /// Overwrites a buffer from `Dataset.key` with the row's key, or with a missing key that sorts just after it.
+    func setKey(_ key: inout [UInt8], row: Int, isMissing: Bool = false) {
+        guard let source else {
+            key.removeLast(key.count - Self.keyBytes)
+            return Self.set(&key, row, isMissing: isMissing)
+        }
+        key.removeAll(keepingCapacity: true)
+        key += source.key(row)
+        guard isMissing else { return }
+        var next = row
+        repeat {
+            key.append(0)
+            next += 1
+        } while next < keys && key.elementsEqual(source.key(next))
+    }
 
     package static func key(_ number: Int) -> [UInt8] {
         var key = start + [UInt8](repeating: 0, count: 8)
@@ -75,27 +106,44 @@ struct PutBatch {
     struct Put {
         var family: UInt64
         var key: [UInt8]
-        /// In `Dataset.values`.
+        /// An index into `values`.
         var value: Int
     }
 
     var puts: [Put]
-    let values: [[UInt8]]
+    var values: [[UInt8]]
+    /// Applied after the puts.
+    var deletes: [(family: UInt64, key: [UInt8])] = []
+    private let data: Dataset
     /// The first puts are log entries, so many; what comes after them follows from the log.
     var logged: Int?
 
     init(count: Int, family: UInt64, _ data: Dataset) {
-        puts = (0..<count).map { Put(family: family, key: Dataset.key($0), value: $0 % data.values.count) }
-        values = data.values
+        let values = data.source == nil ? data.values : Array(repeating: [], count: count)
+        puts = (0..<count).map { Put(family: family, key: Dataset.key($0), value: $0 % values.count) }
+        (self.values, self.data) = (values, data)
     }
 
     /// Keys and values of the batch, in bytes.
     var byteCount: Int { puts.reduce(0) { $0 + $1.key.count + values[$1.value].count } }
 
-    mutating func draw(_ random: inout Randomness, of keys: Int) {
-        for index in puts.indices {
-            Dataset.set(&puts[index].key, random.below(keys))
-            puts[index].value = Int(random.next() % UInt64(values.count))
+    /// Makes a put write a row of the data set, and returns its size in bytes.
+    ///
+    /// - Parameter version: varies the value, because SQLite skips an overwrite that changes nothing. `nil` loads it.
+    @discardableResult mutating func set(_ index: Int, row: Int, version: UInt64?) -> Int {
+        data.setKey(&puts[index].key, row: row)
+        if let source = data.source {
+            var value = Array(source.value(row))
+            if let version, !value.isEmpty { value[value.count - 1] = UInt8(truncatingIfNeeded: version) }
+            values[puts[index].value] = value
+        } else {
+            puts[index].value = Int((version ?? UInt64(row)) % UInt64(data.values.count))
         }
+        return data.bytes(rows: row..<row + 1)
+    }
+
+    /// Draws a random row for each put, and returns their size in bytes.
+    @discardableResult mutating func draw(_ random: inout Randomness, of keys: Int) -> Int {
+        puts.indices.reduce(0) { $0 + set($1, row: random.below(keys), version: random.next()) }
     }
 }

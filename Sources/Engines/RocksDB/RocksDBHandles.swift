@@ -126,7 +126,6 @@
         /// What a family takes with its first row. RocksDB would take 1 MiB, and most shards are idle most of the
         /// time.
         package static let arenaBlockBytes = 64 << 10
-        package static let blockCacheBytes: Int = EngineTuning().blockCacheBytes
         /// How often a flush or compaction lists the directory when it ends, and removes what belongs to nothing. It does
         /// so under a lock of the database.
         package static let leftoverScanMicroseconds: UInt64 = 1_000_000
@@ -206,7 +205,9 @@
             case pointInTime
         }
 
-        package static func make(cache: OpaquePointer) -> OpaquePointer { make(cache: cache, .tolerateTail) }
+        package static func make(cache: OpaquePointer, tuning: EngineTuning) -> OpaquePointer {
+            make(cache: cache, .tolerateTail, tuning: tuning)
+        }
 
         static func make(
             cache: OpaquePointer, _ recovery: Recovery, readOnly: Bool = false, compress: Bool = true,

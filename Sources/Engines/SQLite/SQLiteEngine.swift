@@ -80,7 +80,7 @@
                 sqlite3_busy_timeout(writer.raw, busyTimeout)
                 try writer.execute("PRAGMA cell_size_check = ON")
                 // `VACUUM` opens a second cache of this size.
-                try writer.execute("PRAGMA cache_size = -\(min(tuning.blockCacheBytes / 2, 256 << 20) >> 10)")
+                try writer.execute("PRAGMA cache_size = -\(tuning.writerCacheKibibytes)")
                 tables = try Self.listTables(writer)
             } catch {
                 if let scratch { removeTree(scratch, itself: true) }

@@ -18,8 +18,8 @@
         /// The connections share half of the cache. Four of them are for apply, status and exports.
         init(file: String, tuning: EngineTuning) {
             self.file = file
-            idleMax = tuning.readThreads + 4
-            cacheKibibytes = (tuning.blockCacheBytes / 2 / idleMax) >> 10
+            idleMax = tuning.idleReadersMax
+            cacheKibibytes = tuning.readerCacheKibibytes
         }
 
         var isClosed: Bool { state.withLock { $0.isClosed } }

@@ -11,23 +11,43 @@ public struct EnginesCommand: ParsableCommand {
         commandName: "engines",
         abstract: "Compare the storage engines; with --raw, also their C libraries.",
         discussion: """
+            The report begins with the best engine for throughput, p99 latency, disk space, bytes written and \
+            migration time. A difference within the spread of the rounds is a tie.
+
             Engines run in interleaved rounds so that noise affects them equally. Each runs in its own process; \
-            memory, CPU time and bytes written include its background threads. Bytes written count dirtied \
-            page-cache pages. A buffered round includes a final sync.
+            memory, CPU time and bytes written include its background threads. WRITTEN/BYTE counts dirtied \
+            page-cache pages, and the ranking the bytes of write calls. A buffered round includes a final sync.
 
             Workloads: \(Workload.allCases.map(\.rawValue).joined(separator: ", ")).
 
-            Example:
+            Examples:
               flotilla bench engines --work get,scan --html report.html
+              flotilla bench engines --from backup --cache-size 1024
             """)
 
     @Option(help: "Engines: rocksdb, lmdb, sqlite, memory.") var engines = "rocksdb,lmdb,sqlite"
-    @Option(help: "Workloads (default: all but memory and portable).") var work: String?
-    @Option(help: "Value sizes in bytes, 16 to 65536, comma-separated.") var valueSizes = "256"
+    @Option(help: "Workloads (default: all but memory, portable, ycsb-c and ycsb-f).") var work: String?
+    @Option(help: "Value sizes in bytes, 16 to 65536, comma-separated (default: 256).") var valueSizes: String?
     @Option(help: "Keys per write batch, 1 to 65536, comma-separated.") var batch = "1,32,256"
-    @Option(help: "Seconds per round.") var seconds = 0.5
-    @Option(help: "Rounds per measurement.") var rounds = 5
-    @Option(help: "Number of keys to load, capped at 512 MiB of data.") var keys = 100_000
+    @Option(help: "Seconds per round.") var seconds: Double = BenchPlan().seconds
+    @Option(help: "Rounds per measurement.") var rounds: Int = BenchPlan().rounds
+    @Option(help: "Keys to load (default: 100000, at most 512 MiB). With --from, rows to sample (default: all).")
+    var keys: Int?
+    @Option(
+        help: ArgumentHelp(
+            "Use the rows of this snapshot, backup or stopped node. It is only read.", valueName: "path"),
+        transform: ArgumentText.path)
+    var from: String?
+    @Option(help: "YCSB clients, and readers in read-while-writing, 1 to 128.") var threads: Int = BenchPlan().threads
+    @Option(help: "Zipf exponent of those threads' keys, 0 (uniform) to 10.") var zipf: Double = BenchPlan().skew
+    @Option(help: "Total size of each engine's caches and write buffers in MiB, divided as on a node; at least 32.")
+    var cacheSize: Int = BenchPlan().cacheMebibytes
+    @Option(help: ArgumentHelp("Override a setting of the engines that have it; repeatable.", valueName: "name=value"))
+    var engineOption: [String] = []
+    @Option(
+        help: ArgumentHelp("Compare with an earlier result of -w json.", valueName: "file"),
+        transform: ArgumentText.path)
+    var baseline: String?
     @Option(
         help: "Work in this directory, which must be empty (default: a temporary one).", transform: ArgumentText.path)
     var directory: String?
@@ -51,6 +71,30 @@ public struct EnginesCommand: ParsableCommand {
         if let html {
             let parent = URL(fileURLWithPath: html).deletingLastPathComponent().path
             guard access(parent, W_OK) == 0 else { throw ValidationError("--html: \(parent) can't be written to.") }
+            if directoryEntries(html) != nil { throw ValidationError("--html: \(html) is a directory; name a file.") }
+        }
+        if let from {
+            let outputs = [("--directory", directory ?? FileManager.default.temporaryDirectory.path), ("--html", html)]
+            for case (let option, let path?) in outputs where Self.isInside(path, from) {
+                throw ValidationError("\(path) is inside the source, which must not change; choose another \(option).")
+            }
+        }
+        _ = try readBaseline()
+    }
+
+    /// Follows symbolic links. `path` need not exist.
+    private static func isInside(_ path: String, _ directory: String) -> Bool {
+        var existing = URL(fileURLWithPath: path).absoluteURL.standardized
+        for _ in existing.pathComponents where !fileExists(existing.path) { existing.deleteLastPathComponent() }
+        let root = URL(fileURLWithPath: directory).absoluteURL.resolvingSymlinksInPath()
+        return existing.resolvingSymlinksInPath().pathComponents.starts(with: root.pathComponents)
+    }
+
+    private func readBaseline() throws(ValidationError) -> Baseline? {
+        guard let baseline else { return nil }
+        do { return try Baseline(path: baseline) } catch {
+            throw ValidationError(
+                "--baseline \(baseline): \(error); give the output of `flotilla bench engines -w json`.")
         }
     }
 
@@ -62,7 +106,7 @@ public struct EnginesCommand: ParsableCommand {
             let names = Workload.allCases.map(\.rawValue).joined(separator: ", ")
             plan.workloads = try list("--work", work, names) { Workload(rawValue: $0) }
         }
-        plan.valueSizes = try list("--value-sizes", valueSizes, "numbers from 16 to 65536") {
+        plan.valueSizes = try list("--value-sizes", valueSizes ?? "256", "numbers from 16 to 65536") {
             Int($0).flatMap { BenchPlan.Limits.valueBytes.contains($0) ? $0 : nil }
         }
         plan.batches = try list("--batch", batch, "numbers from 1 to 65536") {
@@ -70,12 +114,38 @@ public struct EnginesCommand: ParsableCommand {
         }
         plan.seconds = try within("--seconds", seconds, BenchPlan.Limits.seconds)
         plan.rounds = try within("--rounds", rounds, BenchPlan.Limits.rounds)
-        plan.keys = try within("--keys", keys, BenchPlan.Limits.keys)
+        plan.keys = try keys.map { try within("--keys", $0, BenchPlan.Limits.keys) }
         plan.families = try within("--families", families, BenchPlan.Limits.families)
         plan.fillBytes = try within("--fill-mib", fillMib, BenchPlan.Limits.fillMiB) << 20
         plan.churnSeconds = try within("--churn-seconds", churnSeconds, BenchPlan.Limits.seconds)
         plan.raw = raw
+        plan.threads = try within("--threads", threads, BenchPlan.Limits.threads)
+        plan.skew = try within("--zipf", zipf, BenchPlan.Limits.skew)
+        plan.cacheMebibytes = try within("--cache-size", cacheSize, EngineTuning.cacheMebibytesRange)
+        plan.engineOptions = engineOption
+        for engine in plan.engines { plan.tunings[engine] = try tuning(engine, among: plan.engines) }
+        if from != nil {
+            if valueSizes != nil { throw ValidationError("--from uses the source's values; omit --value-sizes.") }
+            if let generated = plan.workloads.first(where: { $0.dataCopies == 0 }) {
+                throw ValidationError("--work \(generated.rawValue) generates its own data; omit it or --from.")
+            }
+        }
         return plan
+    }
+
+    private func tuning(_ engine: EngineKind, among engines: [EngineKind]) throws(ValidationError) -> EngineTuning {
+        // A setting that no engine has is kept, so that the parser refuses it.
+        let options = engineOption.filter { setting in
+            EngineOption.isSupported(setting, by: engine)
+                || !engines.contains { EngineOption.isSupported(setting, by: $0) }
+        }
+        do {
+            return try EngineTuning(
+                engine, cacheBytes: cacheSize << 20, cores: ProcessInfo.processInfo.activeProcessorCount,
+                openFiles: EngineTuning().openFiles, options: options)
+        } catch {
+            throw ValidationError("--engine-option: \(error).")
+        }
     }
 
     private func list<Item: Hashable>(
@@ -101,26 +171,27 @@ public struct EnginesCommand: ParsableCommand {
 
     public func run() throws {
         let plan = try makePlan()
+        // A worker must survive a killed parent long enough to remove its files.
+        signal(SIGPIPE, SIG_IGN)
         if let worker {
             try serve(worker, plan)
             return
         }
-        signal(SIGPIPE, SIG_IGN)
         let place = try WorkPlace(directory)
         defer { place.remove() }
         let line = ProgressLine()
         let report: BenchReport
         do {
-            let conductor = Conductor(plan: plan, directory: place.path, progress: line.show)
-            let results = try conductor.run(started: place.ended(by:))
-            report = BenchReport(environment: RunEnvironment.describe(plan), results: results)
+            var run = BenchRun(plan: plan, place: place, progress: line)
+            report = try run.measure(from: from, baseline: readBaseline())
         } catch {
             place.waitIfEnding()
             line.clear()
             note("flotilla: \(error)")
-            throw Exit.failed
+            throw (error as? BenchError).map { ExitCode($0.exitCode) } ?? Exit.failed
         }
         line.clear()
+        if format == .csv, let table = report.baseline?.table { note(TableOutput.table(table.header, table.rows)) }
         // First: it is there even if nobody takes the table.
         if let html {
             do throws(EngineError) { try writeFile(html, Array(HTMLReport(report).text.utf8)) } catch {
@@ -134,6 +205,14 @@ public struct EnginesCommand: ParsableCommand {
 
     private func serve(_ worker: String, _ plan: BenchPlan) throws {
         let parts = worker.split(separator: "=", maxSplits: 1)
+        if let from {
+            // A core dump would be a copy of users' data outside the run's directory.
+            var none = rlimit()
+            setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &none)
+            if parts.count == 2, parts[0] == Worker.sourceName {
+                return Worker.serveSource(from, plan, directory: String(parts[1]))
+            }
+        }
         guard parts.count == 2, let name = SubjectName(String(parts[0])) else {
             throw ValidationError("--worker takes ENGINE=DIRECTORY.")
         }

@@ -26,12 +26,22 @@ package struct CellResult: Sendable, Encodable, Equatable {
     package var cpuMillisecondsPerThousand: Double
     /// Bytes that reached the page cache for each byte of keys and values; `nil` for reads.
     package var writtenPerUserByte: Double?
+    /// Bytes passed to write system calls for each byte of keys and values; `nil` for reads.
+    var syscallBytesPerUserByte: Double?
     package var allocationsPerThousand: Double?
     /// The most at the end of a round, of a process with this engine alone.
     package var anonymousBytes: UInt64
     /// At the end of the last round.
     package var diskBytes: UInt64
     package var figures: [Figure]
+    /// After loading and compacting. Unlike `diskBytes`, it does not depend on how much the engine wrote since.
+    var loadedDiskBytes: UInt64?
+    var byRound: [RoundSummary]
+    var timelineSliceSeconds: Double?
+
+    var throughput: Estimate { Estimate(keysPerSecond, rounds: byRound.map(\.keysPerSecond)) }
+    var p99: Estimate { Estimate(p99Microseconds, rounds: byRound.map(\.p99Microseconds)) }
+    var timeline: [Double] { byRound.flatMap(\.timeline) }
 }
 
 extension CellResult {
@@ -63,6 +73,8 @@ extension CellResult {
         let userBytes = rounds.reduce(0) { $0 + $1.userBytes }
         writtenPerUserByte =
             userBytes > 0 ? Double(rounds.reduce(0) { $0 + $1.writtenBytes }) / Double(userBytes) : nil
+        syscallBytesPerUserByte =
+            userBytes > 0 ? Double(rounds.reduce(0) { $0 + $1.syscallBytes }) / Double(userBytes) : nil
         let allocations = rounds.compactMap(\.allocations)
         allocationsPerThousand =
             allocations.count == rounds.count && !rounds.isEmpty
@@ -70,6 +82,9 @@ extension CellResult {
         anonymousBytes = rounds.map(\.anonymousBytes).max() ?? 0
         diskBytes = rounds.last?.diskBytes ?? 0
         figures = Self.merge(rounds)
+        loadedDiskBytes = rounds.first?.loadedDiskBytes
+        byRound = rounds.map(RoundSummary.init)
+        timelineSliceSeconds = rounds.first?.timeline?.sliceSeconds
     }
 
     private static func merge(_ rounds: [RoundResult]) -> [Figure] {
@@ -99,13 +114,29 @@ package func median(_ values: [Double]) -> Double? {
     return sorted.count % 2 == 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
 }
 
+extension Array where Element: Hashable {
+    /// The first occurrence of each element, in order.
+    var distinct: [Element] {
+        var seen: Set<Element> = []
+        return filter { seen.insert($0).inserted }
+    }
+}
+
 /// A whole run, as it is printed.
 package struct BenchReport: Sendable, Encodable {
     var environment: [String: String]
     package var results: [CellResult]
+    package let summary: [Finding]
+    /// What a reader must know to interpret the figures.
+    let notes: [String]
+    package let baseline: BaselineComparison?
 
-    package init(environment: [String: String], results: [CellResult]) {
+    package init(environment: [String: String], results: [CellResult], notes: [String] = [], baseline: Baseline? = nil)
+    {
         self.environment = environment
         self.results = results
+        self.notes = notes
+        self.baseline = baseline?.compare(results, environment: environment)
+        summary = Finding.all(in: results)
     }
 }

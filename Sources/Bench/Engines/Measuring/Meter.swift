@@ -12,6 +12,7 @@ struct Meter {
         let after = ResourceUse.now
         round.cpuNanoseconds += after.cpuNanoseconds - before.cpuNanoseconds
         round.writtenBytes += after.writtenBytes - min(after.writtenBytes, before.writtenBytes)
+        round.syscallBytes += after.syscallBytes - min(after.syscallBytes, before.syscallBytes)
         if let allocations = after.allocations, let earlier = before.allocations {
             round.allocations = (round.allocations ?? 0) + allocations - earlier
         }
@@ -46,6 +47,8 @@ extension RoundResult {
     mutating func repeatCalls(
         seconds: Double, perDraw: Int, keysPerCall: Int, draw: () -> Void, _ call: (Int) throws -> Void
     ) rethrows {
+        var timeline = Timeline(start: nanosecondsNow(), seconds: seconds)
+        defer { self.timeline = timeline }
         let end = nanosecondsNow() + UInt64(seconds * 1_000_000_000)
         repeat {
             draw()
@@ -55,6 +58,7 @@ extension RoundResult {
                 let now = nanosecondsNow()
                 latencies.record(now - start)
                 busyNanoseconds += now - start
+                timeline.record(keys: keysPerCall, at: now)
                 if now >= end {
                     keys += keysPerCall * (index + 1)
                     return

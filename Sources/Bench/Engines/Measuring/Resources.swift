@@ -9,13 +9,15 @@ struct ResourceUse {
     /// `write_bytes` of /proc/self/io: the kernel counts a page when it is first made dirty, not when it reaches the
     /// disk, so a page that is written again before then counts once.
     var writtenBytes: UInt64
+    /// Bytes passed to write system calls. Unlike `writtenBytes`, it does not grow with the size of the kernel's folios.
+    var syscallBytes: UInt64
     /// Allocations, if the counter of scripts/bench engines is loaded.
     var allocations: UInt64?
 
     static var now: ResourceUse {
         ResourceUse(
             cpuNanoseconds: cpuNanosecondsNow(), writtenBytes: procNumber("/proc/self/io", "write_bytes:") ?? 0,
-            allocations: AllocationCounter.count)
+            syscallBytes: procNumber("/proc/self/io", "wchar:") ?? 0, allocations: AllocationCounter.count)
     }
 }
 
@@ -34,6 +36,9 @@ func nanosecondsNow() -> UInt64 {
 
 /// Anonymous memory of this process: what can't be given back by dropping pages of files.
 func anonymousBytesNow() -> UInt64 { (procNumber("/proc/self/status", "RssAnon:") ?? 0) * 1024 }
+
+/// Bytes that this process has read from a block device, as opposed to the page cache.
+func diskReadBytesNow() -> UInt64 { procNumber("/proc/self/io", "read_bytes:") ?? 0 }
 
 /// The number behind a label in a file of /proc.
 private func procNumber(_ path: String, _ label: String) -> UInt64? {

@@ -9,23 +9,27 @@ package struct BarPlot {
         /// Share of the full width, 0 to 1.
         package var share: Double
         var text: String
+        /// The slowest and fastest round, as shares of the full width.
+        var whisker: ClosedRange<Double>?
     }
 
     package var bars: [Bar]
     var caption: String
 
-    private static let labelWidth = 110.0
-    private static let barWidth = 240.0
-    private static let textWidth = 90.0
+    private static let labelWidth = 90.0
+    private static let barWidth = 200.0
+    private static let textWidth = 85.0
     private static let rowHeight = 18.0
 
     package static func throughput(_ results: [CellResult], caption: String) -> BarPlot {
-        let most = results.map(\.keysPerSecond).max() ?? 0
+        let most = results.map(\.throughput.max).max() ?? 0
         return BarPlot(
             bars: results.map { result in
                 Bar(
                     label: result.label, style: style(result), share: most > 0 ? result.keysPerSecond / most : 0,
-                    text: Numbers.count(result.keysPerSecond))
+                    text: Numbers.count(result.keysPerSecond),
+                    whisker: result.rounds > 1 && most > 0
+                        ? result.throughput.min / most...result.throughput.max / most : nil)
             }, caption: caption)
     }
 
@@ -48,7 +52,7 @@ package struct BarPlot {
             }, caption: caption)
     }
 
-    private static func style(_ result: CellResult) -> String {
+    static func style(_ result: CellResult) -> String {
         HTMLReport.color(result.engine) + (result.access == "raw" ? " raw" : "")
     }
 
@@ -56,19 +60,25 @@ package struct BarPlot {
         let width = Self.labelWidth + Self.barWidth + Self.textWidth
         let height = Self.rowHeight * Double(bars.count)
         var text = "<figure><svg width=\"\(Int(width))\" height=\"\(Int(height))\" role=\"img\""
-        text += " aria-label=\"\(HTMLReport.escape(caption))\">\n"
+        text += " aria-label=\"\(HTMLPage.escape(caption))\">\n"
         for (row, bar) in bars.enumerated() {
             let top = Double(row) * Self.rowHeight
             let length = max(1, bar.share * Self.barWidth)
             let baseline = decimal(top + Self.rowHeight - 5, 1)
             text += "<text class=\"soft\" x=\"\(Int(Self.labelWidth) - 8)\" y=\"\(baseline)\" text-anchor=\"end\">"
-            text += "\(HTMLReport.escape(bar.label))</text>"
+            text += "\(HTMLPage.escape(bar.label))</text>"
             text += "<rect class=\"\(bar.style)\" x=\"\(Int(Self.labelWidth))\" y=\"\(decimal(top + 2, 1))\""
             text += " width=\"\(decimal(length, 1))\" height=\"\(Int(Self.rowHeight) - 4)\"/>"
-            text += "<text x=\"\(decimal(Self.labelWidth + length + 6, 1))\" y=\"\(baseline)\">"
-            text += "\(HTMLReport.escape(bar.text))</text>\n"
+            var right = Self.labelWidth + length
+            if let whisker = bar.whisker {
+                let left = decimal(Self.labelWidth + whisker.lowerBound * Self.barWidth, 1)
+                right = Self.labelWidth + whisker.upperBound * Self.barWidth
+                text += "<path d=\"M\(left) \(top + 6)v6v-3H\(decimal(right, 1))v-3v6\"/>"
+            }
+            text += "<text x=\"\(decimal(right + 6, 1))\" y=\"\(baseline)\">"
+            text += "\(HTMLPage.escape(bar.text))</text>\n"
         }
-        return text + "</svg><figcaption>\(HTMLReport.escape(caption))</figcaption></figure>"
+        return text + "</svg><figcaption>\(HTMLPage.escape(caption))</figcaption></figure>"
     }
 
 }

@@ -2,7 +2,10 @@
 package enum CSVOutput {
     package static func render(_ report: BenchReport) -> String {
         var extra: [(name: String, unit: String)] = []
-        for figure in report.results.flatMap(\.figures) where !extra.contains(where: { $0.name == figure.name }) {
+        // These workloads' columns come last, so that the columns of earlier releases keep their positions.
+        let appended = [Workload.getCold, .readWhileWriting].map(\.rawValue)
+        let ordered = report.results.filter { !appended.contains($0.workload) } + report.results
+        for figure in ordered.flatMap(\.figures) where !extra.contains(where: { $0.name == figure.name }) {
             extra.append((figure.name, figure.unit))
         }
         let header =

@@ -30,12 +30,16 @@ struct Column {
             Column(title: "ANON MIB") { Numbers.mebibytes($0.anonymousBytes) },
             Column(title: "DISK MIB") { Numbers.mebibytes($0.diskBytes) },
         ]
+        if results.contains(where: { $0.rounds > 1 }) {
+            columns.append(Column(title: "SPREAD") { $0.rounds > 1 ? $0.throughput.spreadText : "-" })
+        }
         return columns
     }
 }
 
 extension CellResult {
     var label: String { access == "raw" ? "\(engine) raw" : engine }
+    var title: String { "\(workload), \(condition)" }
     /// The cell without the engine.
     var condition: String {
         var words = ["\(valueBytes) B"]

@@ -1,3 +1,5 @@
+internal import FlotillaCommandSupport
+
 /// A report in one file that needs nothing from anywhere else: bars drawn by us, tables beneath, light or dark as
 /// the reader's system is.
 package struct HTMLReport {
@@ -6,78 +8,70 @@ package struct HTMLReport {
     package init(_ report: BenchReport) { self.report = report }
 
     package var text: String {
-        """
-        <!doctype html>
-        <html lang="en">
-        <meta charset="utf-8">
-        <meta name="viewport" content="width=device-width">
-        <title>Flotilla: engines</title>
-        <style>
-        \(Self.style)
-        </style>
-        <h1>Engines</h1>
-        <dl>
-        \(facts)</dl>
-        <p class="legend">\(legend)</p>
-        \(report.workloads.map(section).joined(separator: "\n"))
-        </html>
-
-        """
+        let body = """
+            <h1>Engines</h1>
+            \(summary)
+            \(baseline)
+            <p class="legend">\(legend)</p>
+            \(report.workloads.map(section).joined(separator: "\n"))
+            <h2>Setup</h2>
+            \(HTMLPage.definitions(report.environment.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
+            """
+        return HTMLPage.document(title: "Flotilla: engines", style: Self.style, body: body)
     }
 
-    private static let style = """
-        :root { color-scheme: light dark; --ink: #1b1f24; --page: #fff; --soft: #6a737d; --line: #d7dce1;
-          --rocksdb: #2f6fb7; --lmdb: #b5651d; --sqlite: #3c8c57; --memory: #7a5aa6; --other: #6a737d; }
-        @media (prefers-color-scheme: dark) { :root { --ink: #e4e8ec; --page: #14181d; --soft: #98a2ad; --line: #333b44;
-          --rocksdb: #6ea8ea; --lmdb: #e0a062; --sqlite: #74c48e; --memory: #b79be0; --other: #98a2ad; } }
-        body { font: 15px/1.45 system-ui, sans-serif; color: var(--ink); background: var(--page); max-width: 72rem;
-          margin: 2rem auto; padding: 0 1rem; }
-        h2 { margin-top: 2.5rem; border-bottom: 1px solid var(--line); }
-        dl { display: grid; grid-template-columns: max-content 1fr; gap: .1rem 1rem; color: var(--soft); }
-        dd { margin: 0; }
-        .plots { display: flex; flex-wrap: wrap; gap: 1rem 2rem; }
-        figure { margin: 0; } figcaption, .legend { color: var(--soft); font-size: 13px; }
+    private static let style: String = """
+        .rocksdb { color: #2f6fb7; } .lmdb { color: #b5651d; } .sqlite { color: #3c8c57; } .memory { color: #7a5aa6; }
+        @media (prefers-color-scheme: dark) {
+          .rocksdb { color: #6ea8ea; } .lmdb { color: #e0a062; } .sqlite { color: #74c48e; } .memory { color: #b79be0; } }
+        .other { color: var(--soft); } .raw { opacity: .4; }
         .legend span { margin-right: 1rem; }
-        .legend i { display: inline-block; width: .8em; height: .8em; margin-right: .3em; }
+        .legend i { display: inline-block; width: .8em; height: .8em; margin-right: .3em; background: currentColor; }
+        .plots { margin-bottom: 1rem; } figure { max-width: 100%; overflow-x: auto; } figcaption { max-width: 300px; }
         svg text { fill: var(--ink); font: 12px system-ui, sans-serif; } svg .soft { fill: var(--soft); }
-        .rocksdb { fill: var(--rocksdb); background: var(--rocksdb); } .lmdb { fill: var(--lmdb); background: var(--lmdb); }
-        .sqlite { fill: var(--sqlite); background: var(--sqlite); } .memory { fill: var(--memory); background: var(--memory); }
-        .other { fill: var(--other); background: var(--other); } rect.raw { fill-opacity: .4; }
-        .scroll { overflow-x: auto; } table { border-collapse: collapse; font-size: 13px; margin: 1rem 0; }
-        th, td { padding: .2rem .6rem; text-align: right; border-bottom: 1px solid var(--line); white-space: nowrap; }
-        th { color: var(--soft); font-weight: 600; } .words { text-align: left; }
+        rect { fill: currentColor; } polyline, path { fill: none; stroke: currentColor; } .axis { color: var(--line); }
+        polyline { stroke-width: 1.5; }
+        #summary td:nth-child(2) { font-weight: 700; }
+        #summary tr > :last-child { text-align: left; white-space: normal; color: var(--soft); }
         """
 
-    private var facts: String {
-        report.environment.sorted { $0.key < $1.key }.map {
-            "<dt>\(Self.escape($0.key))</dt><dd>\(Self.escape($0.value))</dd>\n"
-        }.joined()
+    private var summary: String {
+        let (header, rows) = report.summaryTable
+        let table = rows.isEmpty ? "" : HTMLPage.table(header, rows, textColumns: 3)
+        return "<section id=\"summary\">\(table)\(Self.paragraph(report.notes))</section>"
+    }
+
+    private var baseline: String {
+        guard let baseline = report.baseline else { return "" }
+        return "<h2>Compared with the baseline</h2>" + Self.paragraph(baseline.warnings.map { "Warning: \($0)." })
+            + HTMLPage.table(baseline.table.header, baseline.table.rows, textColumns: 2)
+    }
+
+    private static func paragraph(_ lines: [String]) -> String {
+        "<p class=\"legend\">\(lines.map(HTMLPage.escape).joined(separator: "<br>"))</p>"
     }
 
     private var legend: String {
-        var engines: [String] = []
-        for result in report.results where !engines.contains(result.engine) { engines.append(result.engine) }
-        var text = engines.map { "<span><i class=\"\(Self.color($0))\"></i>\(Self.escape($0))</span>" }.joined()
+        let engines = report.results.map(\.engine).distinct
+        var text = engines.map { "<span><i class=\"\(Self.color($0))\"></i>\(HTMLPage.escape($0))</span>" }.joined()
         if report.results.contains(where: { $0.access == "raw" }) {
             text += "Paler bars: the C library called directly. "
         }
-        return text + "Latency bars: p50, p99 and p99.9 of a call, on a logarithmic scale."
+        return text + "Whiskers: the slowest and fastest round. "
+            + "Latency bars: p50, p99 and p99.9 of a call, on a logarithmic scale."
     }
 
     private func section(_ workload: String) -> String {
         let results = report.results.filter { $0.workload == workload }
-        var conditions: [String] = []
-        for result in results where !conditions.contains(result.condition) { conditions.append(result.condition) }
-        let plots = conditions.map { condition in
+        let plots = results.map(\.condition).distinct.map { condition in
             let group = results.filter { $0.condition == condition }
-            return BarPlot.throughput(group, caption: "\(condition): keys per second").svg
+            return "<div class=\"plots\">" + BarPlot.throughput(group, caption: "\(condition): keys per second").svg
                 + BarPlot.latency(group, caption: "\(condition): microseconds of a call").svg
+                + TimelinePlot.svg(group, caption: "keys per second of wall time, round by round") + "</div>"
         }
         return """
-            <h2>\(Self.escape(workload))</h2>
-            <div class="plots">
+            <h2>\(HTMLPage.escape(workload))</h2>
             \(plots.joined(separator: "\n"))
-            </div>
             \(figures(results))
             \(table(results))
             """
@@ -89,34 +83,17 @@ package struct HTMLReport {
         let rows = results.map { result in
             [result.condition, result.label] + result.figures.map { Numbers.count($0.value) }
         }
-        return Self.table(header, rows, words: 2)
+        return HTMLPage.table(header, rows, textColumns: 2)
     }
 
     private func table(_ results: [CellResult]) -> String {
         // The workload is in the heading.
         let columns = Column.all(for: report.results).dropFirst()
-        return Self.table(columns.map(\.title), results.map { result in columns.map { $0.text(result) } }, words: 4)
-    }
-
-    /// `words`: so many columns at the left are text.
-    private static func table(_ header: [String], _ rows: [[String]], words: Int) -> String {
-        func row(_ cells: [String], _ tag: String) -> String {
-            let cells = cells.enumerated().map { column, cell in
-                "<\(tag)\(column < words ? " class=\"words\"" : "")>\(escape(cell))</\(tag)>"
-            }
-            return "<tr>\(cells.joined())</tr>\n"
-        }
-        return "<div class=\"scroll\"><table>\n" + row(header, "th") + rows.map { row($0, "td") }.joined()
-            + "</table></div>"
+        return HTMLPage.table(
+            columns.map(\.title), results.map { result in columns.map { $0.text(result) } }, textColumns: 4)
     }
 
     static func color(_ engine: String) -> String {
         ["rocksdb", "lmdb", "sqlite", "memory"].contains(engine) ? engine : "other"
-    }
-
-    private static let escapes: [Character: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&quot;"]
-
-    static func escape(_ text: String) -> String {
-        String(text.flatMap { escapes[$0] ?? String($0) })
     }
 }

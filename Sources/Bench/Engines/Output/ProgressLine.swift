@@ -1,16 +1,27 @@
 internal import FlotillaCommandSupport
 
-/// One line on the terminal that says where a run is; nothing where standard error is a file.
+/// Shows progress on standard error: one updated line on a terminal, or else a line per step and every 10 s.
 package final class ProgressLine {
     private let isTerminal = StandardError.isTerminal
     private let start = nanosecondsNow()
     private var width = 0
+    private var logged: (step: Int, at: UInt64)?
+    private static let logIntervalNanoseconds: UInt64 = 10_000_000_000
 
     func show(_ progress: Conductor.Progress) {
-        guard isTerminal else { return }
         let within = Double(progress.round) / Double(progress.rounds + 1)
         let share = (Double(progress.cellNumber - 1) + within) / Double(progress.cells)
-        write(Self.text(progress, elapsed: Double(nanosecondsNow() - start) / 1_000_000_000, share: share))
+        show(
+            Self.text(progress, elapsed: Double(nanosecondsNow() - start) / 1_000_000_000, share: share),
+            step: progress.cellNumber)
+    }
+
+    func show(_ text: String, step: Int) {
+        if isTerminal { return write(text) }
+        let now = nanosecondsNow()
+        if let logged, logged.step == step, now - logged.at < Self.logIntervalNanoseconds { return }
+        logged = (step, now)
+        note(text)
     }
 
     func clear() {

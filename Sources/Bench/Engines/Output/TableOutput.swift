@@ -2,8 +2,17 @@
 package enum TableOutput {
     package static func render(_ report: BenchReport) -> String {
         var text = ""
+        if !report.summary.isEmpty { text += table(report.summaryTable.header, report.summaryTable.rows) + "\n" }
+        if !report.notes.isEmpty { text += report.notes.joined(separator: "\n") + "\n\n" }
+        if let baseline = report.baseline {
+            text += baseline.warnings.map { "Warning: \($0).\n" }.joined()
+            text += table(baseline.table.header, baseline.table.rows) + "\n"
+        }
         for (name, fact) in report.environment.sorted(by: { $0.key < $1.key }) { text += "# \(name): \(fact)\n" }
-        let columns = Column.all(for: report.results)
+        var columns = Column.all(for: report.results)
+        if report.results.contains(where: { !$0.timeline.isEmpty }) {
+            columns.append(Column(title: "KEYS/S OVER TIME") { TimelinePlot.sparkline($0.timeline) })
+        }
         text += table(columns.map(\.title), report.results.map { result in columns.map { $0.text(result) } })
         for workload in report.workloads {
             let results = report.results.filter { $0.workload == workload && !$0.figures.isEmpty }
@@ -41,9 +50,5 @@ package enum TableOutput {
 
 extension BenchReport {
     /// In the order in which they ran.
-    var workloads: [String] {
-        var names: [String] = []
-        for result in results where !names.contains(result.workload) { names.append(result.workload) }
-        return names
-    }
+    var workloads: [String] { results.map(\.workload).distinct }
 }

@@ -1,11 +1,9 @@
-internal import FlotillaCommandSupport
-
 /// Runs a plan: for each cell a number of short rounds, and in each round every subject once, so that whatever else
 /// the machine does hits all alike.
 package struct Conductor {
     let plan: BenchPlan
     /// Where the subjects have their directories.
-    let directory: String
+    let place: WorkPlace
     let progress: (Progress) -> Void
 
     package struct Progress {
@@ -26,14 +24,12 @@ package struct Conductor {
         }
     }
 
-    /// Hands out the processes as soon as they run, so that a signal can end them.
-    func run(started: ([ChildProcess]) -> Void) throws -> [CellResult] {
+    func run() throws -> [CellResult] {
         var workers: [SubjectName: WorkerProcess] = [:]
         defer { for worker in workers.values { worker.stop() } }
         for subject in plan.subjects {
-            workers[subject] = try WorkerProcess(subject, directory: "\(directory)/\(subject)")
+            workers[subject] = try WorkerProcess(subject.description, in: place)
         }
-        started(workers.values.map(\.process))
         let cells = plan.valueSizes.map(plan.cells)
         let total = cells.reduce(0) { $0 + $1.count }
         var results: [CellResult] = []
@@ -48,7 +44,10 @@ package struct Conductor {
                             cells: total))
                 }
             }
-            for worker in workers.values { _ = try worker.ask(.unload) }
+            let timeout = cells.map(plan.requestTimeoutSeconds).max() ?? 0
+            for worker in workers.values {
+                _ = try worker.ask(WorkerRequest(verb: .unload), timeoutSeconds: timeout) {}
+            }
         }
         return results
     }
@@ -59,20 +58,21 @@ package struct Conductor {
         // The portable form has no engine in it: one process will do.
         let subjects = cell.workload == .portable ? Array(plan.subjects.prefix(1)) : plan.subjects
         let rounds = min(plan.rounds, cell.workload.roundsMax)
-        for subject in subjects {
-            progress(subject, 0, rounds)
-            _ = try workers[subject]?.ask(.prepare, cell)
-        }
-        var measured: [SubjectName: [RoundResult]] = [:]
-        let warms = cell.workload.isRead || cell.workload == .write || cell.workload == .logApply
-        for round in (warms ? -1 : 0)..<rounds {
-            for subject in plan.order(round: max(0, round)) where subjects.contains(subject) {
+        func ask(_ subject: SubjectName, _ verb: WorkerRequest.Verb, round: Int) throws -> RoundResult? {
+            let request = WorkerRequest(verb: verb, cell: cell, round: round, source: plan.source)
+            return try workers[subject]?.ask(request, timeoutSeconds: plan.requestTimeoutSeconds(cell)) {
                 progress(subject, round + 1, rounds)
-                guard let result = try workers[subject]?.ask(.round, cell, round: round), round >= 0 else { continue }
+            }
+        }
+        for subject in subjects { _ = try ask(subject, .prepare, round: -1) }
+        var measured: [SubjectName: [RoundResult]] = [:]
+        for round in (cell.workload.needsWarmUp ? -1 : 0)..<rounds {
+            for subject in plan.order(round: max(0, round)) where subjects.contains(subject) {
+                guard let result = try ask(subject, .round, round: round), round >= 0 else { continue }
                 measured[subject, default: []].append(result)
             }
         }
-        for subject in subjects { _ = try workers[subject]?.ask(.finish, cell) }
+        for subject in subjects { _ = try ask(subject, .finish, round: rounds - 1) }
         return subjects.compactMap { subject in
             guard let mine = measured[subject], !mine.isEmpty else { return nil }
             return CellResult(

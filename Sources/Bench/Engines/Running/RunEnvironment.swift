@@ -1,16 +1,14 @@
 internal import Bytes
+internal import Engines
+internal import FlotillaCommandSupport
 internal import FoundationEssentials
-
-#if LMDB
-    internal import FlotillaCLMDB
-#endif
-#if SQLite
-    internal import FlotillaCSQLite
-#endif
+internal import Glibc
 
 /// Where and how a run was made, for whoever compares it with another.
 enum RunEnvironment {
-    static func describe(_ plan: BenchPlan) -> [String: String] {
+    private static let syncProbes: Int = 21
+
+    static func describe(_ plan: BenchPlan, directory: String) throws -> [String: String] {
         var facts = [
             "command": (["flotilla bench engines"] + CommandLine.arguments.drop { $0 != "engines" }.dropFirst())
                 .joined(separator: " "),
@@ -18,18 +16,69 @@ enum RunEnvironment {
             "date": Date().formatted(.iso8601),
             "keys": plan.valueSizes.map { "\(plan.loadedKeys($0)) × \($0) B" }.joined(separator: ", "),
             "rounds": "\(plan.rounds) of \(plan.seconds) s",
+            "cache": "\(plan.cacheMebibytes) MiB", "threads": "\(plan.threads)", "zipf": plain(plan.skew),
+            "memory": humanBytes(ProcessInfo.processInfo.physicalMemory),
+            "fsync": try syncTime(in: directory),
         ]
         if let processor = firstValue("/proc/cpuinfo", "model name") { facts["processor"] = processor }
         if let kernel = try? String(contentsOfFile: "/proc/sys/kernel/osrelease", encoding: .utf8) {
             facts["kernel"] = kernel.trimmed
         }
-        #if LMDB
-            facts["lmdb"] = "\(MDB_VERSION_MAJOR).\(MDB_VERSION_MINOR).\(MDB_VERSION_PATCH)"
-        #endif
-        #if SQLite
-            facts["sqlite"] = String(cString: sqlite3_libversion())
-        #endif
+        for engine in EngineKind.durable { facts[engine.rawValue] = engine.libraryVersion }
+        if !plan.engineOptions.isEmpty { facts["engine options"] = plan.engineOptions.sorted().joined(separator: ", ") }
+        if let source = plan.source {
+            facts["source"] =
+                "\(source.kind), \(source.rows) of \(source.availableRows) rows, \(humanBytes(UInt64(source.bytes)))"
+        }
         return facts
+    }
+
+    static func caveats(_ plan: BenchPlan, _ results: [CellResult]) -> [String] {
+        var notes = [
+            plan.rounds > 1
+                ? "± is half the range of the rounds. Engines tie if their ranges overlap or their values are within 2 %."
+                : "One round shows no spread, so a difference may be noise. Raise --rounds."
+        ]
+        if plan.workloads.contains(where: { $0.dataCopies > 0 }),
+            let bytes = plan.valueSizes.map(plan.loadedBytes).max()
+        {
+            notes.append(
+                "Each engine holds \(humanBytes(UInt64(bytes))) of data. Except in get-cold, the kernel's page cache "
+                    + "also serves reads, whatever --cache-size is.")
+        }
+        if plan.source == nil {
+            notes.append("Generated values compress by half. Use --from to measure your own data.")
+        }
+        let cached = results.filter { $0.figures.contains { $0.name == RoundRunner.diskReadFigure && $0.value < 1 } }
+        if !cached.isEmpty {
+            notes.append(
+                "get-cold was mostly served from memory on \(cached.map(\.engine).distinct.joined(separator: ", ")). "
+                    + "Use more --keys, and a --directory on a disk.")
+        }
+        if results.contains(where: { $0.durability != nil }) {
+            notes.append("Bytes written counts write system calls. WRITTEN/BYTE counts dirtied page-cache memory.")
+        }
+        if plan.seconds < 1, results.contains(where: { $0.durability != nil }) {
+            notes.append(
+                "Short rounds can miss compactions and checkpoints. Raise --seconds to measure sustained writes.")
+        }
+        return notes
+    }
+
+    private static func syncTime(in directory: String) throws -> String {
+        let path = "\(directory)/fsync"
+        let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw BenchError.system("creating \(path)") }
+        defer { close(file) }
+        let page = [UInt8](repeating: 1, count: 4_096)
+        var probe = RoundResult()
+        for _ in 0..<syncProbes {
+            guard probe.time(keys: 1, { write(file, page, page.count) == page.count && fdatasync(file) == 0 }) else {
+                throw BenchError.system("writing \(path)")
+            }
+        }
+        let times = [50, 100].map { Numbers.microseconds(probe.latencies.microseconds(percentile: $0)) }
+        return "median \(times[0]) µs, maximum \(times[1]) µs for a 4 KiB append"
     }
 
     private static func firstValue(_ path: String, _ label: String) -> String? {

@@ -1,4 +1,5 @@
 #if LMDB
+    internal import Engines
     internal import FlotillaCLMDB
     internal import Glibc
     internal import Synchronization
@@ -22,7 +23,7 @@
         private static let gatheredBytesMax = 8 << 20
         private static let overheadBytes = 64
 
-        init(_ directory: String) throws {
+        init(_ directory: String, tuning: EngineTuning) throws {
             var opened: OpaquePointer?
             try lmdb(mdb_env_create(&opened))
             guard let opened else { throw BenchError("LMDB failed to create an environment") }
@@ -30,7 +31,8 @@
             mdb_env_set_mapsize(opened, 1 << 40)
             mdb_env_set_maxdbs(opened, 8192)
             mdb_env_set_maxreaders(opened, 512)
-            try lmdb(mdb_env_open(opened, directory, UInt32(MDB_NOTLS), 0o600))
+            try lmdb(
+                mdb_env_open(opened, directory, UInt32(MDB_NOTLS | (tuning.readsAhead ? 0 : MDB_NORDAHEAD)), 0o600))
         }
 
         /// One write transaction with what has gathered, synced when it returns.
@@ -112,9 +114,9 @@
             let file = try openFile("\(directory)/records", "r")
             defer { fclose(file) }
             let dbi = try handle(family)
-            var room = [UInt8](repeating: 0, count: 1 << 17)
+            let rowBytesMax = EngineLimits.keyBytesMax + EngineLimits.valueBytesMax
             try transact { transaction in
-                try room.withUnsafeMutableBytes { room in
+                try withUnsafeTemporaryAllocation(byteCount: rowBytesMax, alignment: 1) { room in
                     for _ in 0..<exported.keys {
                         var lengths: (UInt32, UInt32) = (0, 0)
                         guard fread(&lengths, 8, 1, file) == 1 else { throw BenchError("the export is cut short") }
@@ -178,6 +180,12 @@
                         }
                         try lmdb(code)
                         state.bytes += put.key.count + puts.values[put.value].count + RawLMDB.overheadBytes
+                    }
+                    for (family, key) in puts.deletes {
+                        try key.withUnsafeBytes { bytes in
+                            var key = MDB_val(bytes)
+                            try lmdb(mdb_del(transaction, try owner.handle(family), &key, nil))
+                        }
                     }
                     if synced || state.bytes > RawLMDB.gatheredBytesMax { try RawLMDB.commit(&state) }
                 }

@@ -13,12 +13,12 @@
 
         private struct Handle: @unchecked Sendable { let raw: OpaquePointer }
 
-        init(_ directory: String) throws {
-            guard let cache = rocksdb_cache_create_lru(RocksOptions.blockCacheBytes) else {
+        init(_ directory: String, tuning: EngineTuning) throws {
+            guard let cache = rocksdb_cache_create_lru(tuning.blockCacheBytes) else {
                 throw BenchError("RocksDB failed to create a cache")
             }
             self.cache = cache
-            let options = RocksOptions.make(cache: cache)
+            let options = RocksOptions.make(cache: cache, tuning: tuning)
             self.options = options
             var handle: OpaquePointer?
             let opened = try rocks { error in
@@ -150,6 +150,10 @@
                             rocksdb_writebatch_put_cf(batch, handle, key.chars, key.count, value.chars, value.count)
                         }
                     }
+                }
+                for (family, key) in puts.deletes {
+                    let handle = try owner.handle(family)
+                    key.withUnsafeBytes { rocksdb_writebatch_delete_cf(batch, handle, $0.chars, $0.count) }
                 }
                 try rocks { rocksdb_write(owner.database, isSynced ? synced : buffered, batch, $0) }
             }

@@ -1,10 +1,12 @@
 #if SQLite
+    internal import Engines
     internal import FlotillaCSQLite
     internal import Synchronization
 
     /// SQLite called in C, with the pragmas of our engine: one connection that writes, others that read.
     final class RawSQLite: Subject, @unchecked Sendable {
         private let file: String
+        private let tuning: EngineTuning
         private let state: Mutex<State>
         private let idle = Mutex<[Connection]>([])
 
@@ -13,14 +15,16 @@
             var isSyncing = true
         }
 
-        init(_ directory: String) throws {
+        init(_ directory: String, tuning: EngineTuning) throws {
+            self.tuning = tuning
             file = "\(directory)/engine.db"
             let connection = try Connection(file)
             // Our engine moves the log into the file on a thread of its own; alone, SQLite does it inside the commit
             // that reaches the same length.
             for pragma in [
                 "page_size = 4096", "journal_mode = WAL", "synchronous = FULL", "wal_autocheckpoint = 4096",
-                "journal_size_limit = 67108864", "secure_delete = OFF", "cell_size_check = ON", "cache_size = -32768",
+                "journal_size_limit = 67108864", "secure_delete = OFF", "cell_size_check = ON",
+                "cache_size = -\(tuning.writerCacheKibibytes)",
             ] {
                 try connection.execute("PRAGMA \(pragma)")
             }
@@ -70,7 +74,7 @@
             if let idle = idle.withLock({ $0.popLast() }) { return idle }
             let connection = try Connection(file)
             try connection.execute("PRAGMA cell_size_check = ON")
-            try connection.execute("PRAGMA cache_size = -8192")
+            try connection.execute("PRAGMA cache_size = -\(tuning.readerCacheKibibytes)")
             return connection
         }
 
@@ -126,6 +130,7 @@
             var commit: OpaquePointer?
             private var inserts: [UInt64: OpaquePointer] = [:]
             private var lastInsert: (family: UInt64, statement: OpaquePointer)?
+            private var deletes: [UInt64: OpaquePointer] = [:]
             private var selects: [UInt64: OpaquePointer] = [:]
             private var scans: [UInt64: OpaquePointer] = [:]
 
@@ -184,7 +189,16 @@
                 return made
             }
 
+            func delete(_ family: UInt64, _ key: UnsafeRawBufferPointer) throws {
+                let statement = try deletes[family] ?? prepare("DELETE FROM f\(family) WHERE k = ?1")
+                deletes[family] = statement
+                defer { sqlite3_reset(statement) }
+                bind(statement, 1, key)
+                try check(sqlite3_step(statement))
+            }
+
             func forget(_ family: UInt64) {
+                deletes[family] = nil
                 inserts[family] = nil
                 lastInsert = nil
             }
@@ -221,6 +235,7 @@
                         sqlite3_reset(statement)
                         try connection.check(code)
                     }
+                    for (family, key) in puts.deletes { try key.withUnsafeBytes { try connection.delete(family, $0) } }
                 }
             }
         }

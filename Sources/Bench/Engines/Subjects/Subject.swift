@@ -50,24 +50,24 @@ struct Exported {
 
 extension SubjectName {
     /// Opens the subject in a directory that exists.
-    func open(_ directory: String) throws -> any Subject {
-        guard isRaw else { return WrappedSubject(try engine.open(directory)) }
+    func open(_ directory: String, tuning: EngineTuning) throws -> any Subject {
+        guard isRaw else { return WrappedSubject(try engine.open(directory, tuning: tuning)) }
         switch engine {
         case .rocksdb:
             #if RocksDB
-                return try RawRocksDB(directory)
+                return try RawRocksDB(directory, tuning: tuning)
             #else
                 break
             #endif
         case .lmdb:
             #if LMDB
-                return try RawLMDB(directory)
+                return try RawLMDB(directory, tuning: tuning)
             #else
                 break
             #endif
         case .sqlite:
             #if SQLite
-                return try RawSQLite(directory)
+                return try RawSQLite(directory, tuning: tuning)
             #else
                 break
             #endif

@@ -46,6 +46,7 @@ final class WrappedSubject: Subject {
                 if number == puts.logged { batch.mayLag = true }
                 batch.put(FamilyID(put.family), key: put.key, value: puts.values[put.value])
             }
+            for (family, key) in puts.deletes { batch.delete(FamilyID(family), key: key) }
             try engine.write(batch, durability: synced ? (puts.logged == nil ? .synced : .logged) : .buffered)
         }
     }

@@ -11,7 +11,7 @@ extension RoundRunner {
         try unload()
         try makeDirectory(engineDirectory)
         let bare = anonymousBytesNow()
-        let subject = try name.open(engineDirectory)
+        let subject = try open(engineDirectory)
         let families = plan.families
         let data = Dataset(
             keys: max(1, plan.fillBytes / (cell.valueBytes + Dataset.keyBytes)), valueBytes: cell.valueBytes)

@@ -27,7 +27,7 @@ extension RoundRunner {
                 }
             }
             if cell.workload != .export { try checkArrival(receiver, data) }
-            round.userBytes += data.keys * data.recordBytes
+            round.userBytes += data.totalBytes
             try receiver.dropFamily(BenchFamily.incoming)
             while try receiver.reclaim() {}
         } while nanosecondsNow() < end
@@ -41,7 +41,7 @@ extension RoundRunner {
         repeat {
             removeTree(path, itself: true)
             try metered(&round, loaded.data.keys) { try loaded.subject.checkpoint(to: path) }
-            round.userBytes += loaded.data.keys * loaded.data.recordBytes
+            round.userBytes += loaded.data.totalBytes
         } while nanosecondsNow() < end
         removeTree(path, itself: true)
     }
@@ -61,8 +61,10 @@ extension RoundRunner {
     private func checkArrival(_ receiver: any Subject, _ data: Dataset) throws {
         let view = try receiver.view()
         defer { view.close() }
+        var key = Dataset.key(0)
         for number in [0, data.keys / 2, data.keys - 1] {
-            guard try view.get(BenchFamily.incoming, Dataset.key(number)) == data.valueBytes else {
+            data.setKey(&key, row: number)
+            guard try view.get(BenchFamily.incoming, key) == data.valueBytes(row: number) else {
                 throw BenchError("key \(number) was lost in the transfer")
             }
         }

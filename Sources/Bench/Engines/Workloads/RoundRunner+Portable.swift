@@ -6,7 +6,9 @@ extension RoundRunner {
 
     /// The portable form in memory: chunks built and checked again, and the content hash beside it.
     func encodeAndDecode(_ cell: Cell, _ round: inout RoundResult, _ seconds: Double) throws {
-        let data = Dataset(keys: plan.loadedKeys(cell.valueBytes), valueBytes: cell.valueBytes)
+        // This workload holds all of its data in memory.
+        let keysMax = BenchPlan.Limits.defaultBytesMax / (cell.valueBytes + Dataset.keyBytes)
+        let data = Dataset(keys: min(keysMax, plan.loadedKeys(cell.valueBytes)), valueBytes: cell.valueBytes)
         // One array for all keys and one for all values: counting references would be part of what is measured.
         let keys = (0..<data.keys).flatMap { Dataset.key($0) }
         let values = data.values.flatMap { $0 }

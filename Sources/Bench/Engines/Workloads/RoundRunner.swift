@@ -1,9 +1,10 @@
 internal import Engines
+internal import FlotillaWorkloads
 
 /// Runs rounds on one subject, in a process that has no other: so memory, CPU time and written bytes are its own.
 package final class RoundRunner {
     let name: SubjectName
-    let plan: BenchPlan
+    var plan: BenchPlan
     /// Everything that the subject writes lies here.
     let directory: String
     var loaded: Loaded?
@@ -11,6 +12,11 @@ package final class RoundRunner {
     private var receiver: (any Subject)?
     /// The next entry of the log.
     var logIndex: UInt64 = 1
+    /// The items in the queue.
+    var queued: Range<Int> = 0..<0
+    /// Whether the data has been read since the engine was opened.
+    var isWarm: Bool = false
+    private var loadedDiskBytes: UInt64?
 
     struct Loaded {
         var data: Dataset
@@ -31,10 +37,19 @@ package final class RoundRunner {
 
     var engineDirectory: String { "\(directory)/engine" }
 
+    func open(_ path: String) throws -> any Subject {
+        try name.open(path, tuning: plan.tunings[name.engine] ?? EngineTuning())
+    }
+
+    /// The memory engine keeps nothing when it closes, and the C subjects can only create a store.
+    private var canReopen: Bool { !name.isRaw && name.engine != .memory }
+
     /// Makes ready what the rounds of a cell need.
     package func prepare(_ cell: Cell) throws {
         guard cell.workload != .memory, cell.workload != .portable else { return }
         let loaded = try load(cell.valueBytes)
+        if cell.workload.needsWarmUp, !isWarm { try warmEngineCaches(loaded) }
+        if cell.workload == .queue { try prepareQueue(loaded) }
         if cell.workload == .logApply {
             for family in [BenchFamily.log, BenchFamily.meta] {
                 try loaded.subject.createFamily(family)
@@ -52,8 +67,13 @@ package final class RoundRunner {
             try fillAndChurn(cell, &round, &random)
         } else if cell.workload == .portable {
             try encodeAndDecode(cell, &round, seconds)
+        } else if cell.workload == .getCold {
+            guard canReopen else { return nil }
+            let data = try load(cell.valueBytes).data
+            try readCold(data, &round, &random, seconds)
         } else {
             let loaded = try load(cell.valueBytes)
+            if loaded.subject.buffersOnOneThread, cell.isSynced == false, cell.workload != .write { return nil }
             switch cell.workload {
             case .get, .getMiss, .snapshotGet, .multiGet, .scan: try read(cell, loaded, &round, &random, seconds)
             case .write: try write(cell, loaded, &round, &random, seconds)
@@ -62,21 +82,26 @@ package final class RoundRunner {
             case .checkpoint:
                 if name.engine == .memory { return nil }
                 try checkpoint(loaded, &round, seconds)
-            case .drop:
-                if loaded.subject.buffersOnOneThread, cell.isSynced == false { return nil }
-                try drop(cell, loaded, &round, seconds)
-            case .memory, .portable: break
+            case .drop: try drop(cell, loaded, &round, seconds)
+            case .readWhileWriting: try readWhileWriting(cell, loaded, &round, seed: random.next(), seconds)
+            case .ycsbA, .ycsbB, .ycsbC, .ycsbE, .ycsbF:
+                guard let mix = OperationMix(rawValue: cell.workload.rawValue) else { return nil }
+                try runMix(mix, loaded, &round, seed: random.next(), seconds)
+            case .queue: try cycleQueue(cell, loaded, &round, &random, seconds)
+            case .memory, .portable, .getCold: break
             }
         }
         round.anonymousBytes = max(round.anonymousBytes, anonymousBytesNow())
         round.diskBytes = max(round.diskBytes, occupiedBytes(engineDirectory))
+        round.loadedDiskBytes = loadedDiskBytes
         return round
     }
 
     /// Clears away what `prepare` made.
     package func finish(_ cell: Cell) throws {
-        guard cell.workload == .logApply, let loaded else { return }
-        for family in [BenchFamily.log, BenchFamily.meta] {
+        if cell.workload == .getCold, canReopen, let data = loaded?.data { try reopen(data, after: warmPageCache) }
+        guard cell.workload == .logApply || cell.workload == .queue, let loaded else { return }
+        for family in cell.workload == .queue ? [BenchFamily.queue] : [BenchFamily.log, BenchFamily.meta] {
             try loaded.subject.dropFamily(family)
         }
         while try loaded.subject.reclaim() {}
@@ -90,6 +115,8 @@ package final class RoundRunner {
         receiver = nil
         try loaded?.subject.close()
         loaded = nil
+        loadedDiskBytes = nil
+        isWarm = false
         removeTree(directory, itself: true)
     }
 
@@ -105,13 +132,17 @@ package final class RoundRunner {
     private func load(_ valueBytes: Int) throws -> Loaded {
         if let loaded, loaded.data.valueBytes == valueBytes { return loaded }
         if loaded != nil { try unload() }
-        let data = Dataset(keys: plan.loadedKeys(valueBytes), valueBytes: valueBytes)
+        let data =
+            try plan.source.map { Dataset(try SourceRows(directory: $0.directory), meanValueBytes: valueBytes) }
+            ?? Dataset(keys: plan.loadedKeys(valueBytes), valueBytes: valueBytes)
         try makeDirectory(engineDirectory)
-        let subject = try name.open(engineDirectory)
+        let subject = try open(engineDirectory)
         let made = Loaded(data: data, subject: subject)
         loaded = made
         try fill(BenchFamily.data, made)
-        return made
+        guard canReopen else { return made }
+        // An open engine also has preallocated log files, whose size does not depend on the data.
+        return Loaded(data: data, subject: try reopen(data) { loadedDiskBytes = occupiedBytes(engineDirectory) })
     }
 
     /// Creates a family and loads every key of the data set, in order.
@@ -119,11 +150,17 @@ package final class RoundRunner {
         let subject = loaded.subject
         try subject.createFamily(family)
         let writer = subject.writer()
-        for start in stride(from: 0, to: loaded.data.keys, by: Self.loadBatch) {
-            let count = min(Self.loadBatch, loaded.data.keys - start)
-            var batch = PutBatch(count: count, family: family, loaded.data)
-            for index in 0..<count { Dataset.set(&batch.puts[index].key, start + index) }
+        var row = 0
+        while row < loaded.data.keys {
+            var batch = PutBatch(count: min(Self.loadBatch, loaded.data.keys - row), family: family, loaded.data)
+            var (count, bytes) = (0, 0)
+            while count < batch.puts.count, bytes < BenchPlan.Limits.batchBytesMax {
+                bytes += batch.set(count, row: row + count, version: nil)
+                count += 1
+            }
+            batch.puts.removeSubrange(count...)
             try writer.write(batch, synced: false)
+            row += count
         }
         try subject.sync()
         try subject.compact()
@@ -135,7 +172,7 @@ package final class RoundRunner {
         if let receiver { return receiver }
         let path = "\(directory)/receiver"
         try makeDirectory(path)
-        let opened = try name.open(path)
+        let opened = try open(path)
         receiver = opened
         return opened
     }
@@ -146,6 +183,7 @@ package final class RoundRunner {
             let start = nanosecondsNow()
             try subject.sync()
             round.busyNanoseconds += nanosecondsNow() - start
+            round.timeline?.record(keys: 0, at: nanosecondsNow())
         }
         settle(secondsMax: Self.settleSecondsMax)
     }
