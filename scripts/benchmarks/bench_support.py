@@ -58,6 +58,19 @@ def generate(target: str, work: str, keys: int, value_size: int, *flags: str) ->
     return result
 
 
+def bench_engines(*flags: str) -> Result:
+    """Runs `flotilla bench engines`, which prints its own progress and errors."""
+    done = subprocess.run([harness.PROGRAM, "bench", "engines", "-w", "json", *flags], stdout=subprocess.PIPE)
+    if done.returncode:
+        sys.exit(done.returncode)
+    return json.loads(done.stdout)
+
+
+def with_spread(value: float, low: float, high: float) -> str:
+    """A value and half the range of its rounds."""
+    return f"{value:,.{0 if value >= 100 else 1}f}" + (f" ±{(high - low) / 2 / value:.0%}" if high > low else "")
+
+
 def cpu_seconds(pid: int) -> float:
     fields: list[str] = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
