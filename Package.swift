@@ -520,7 +520,7 @@ if !coreOnly {
             name: "CommandTests",
             dependencies: [
                 "FlotillaBench", "FlotillaClientCommands", "FlotillaCommandSupport", "Keyspace", "FlotillaCommands",
-                "FlotillaInspect", "FlotillaInspectCommands", "FlotillaWorkloads", argumentParser,
+                "FlotillaDataModel", "FlotillaInspectCommands", "FlotillaWorkloads", argumentParser,
             ],
             swiftSettings: tests),
     ]

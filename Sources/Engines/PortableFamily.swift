@@ -5,10 +5,6 @@ public final class PortableFamily {
     public let manifest: FamilyManifest
     private let directory: String
     private var held: (file: Int, chunk: Chunk)?
-    /// Keeps further chunks up to this size, for a reader that jumps between them.
-    package var cacheBytesMax: Int = 0 { didSet { trimCache() } }
-    private var cached: [Int: Chunk] = [:]
-    private var cachedBytes: Int = 0
     /// First keys of chunks that were read.
     private var firstKeys: [Int: [UInt8]] = [:]
 
@@ -51,6 +47,11 @@ public final class PortableFamily {
 
         var count: Int { records.count }
 
+        /// The offset after a record.
+        func end(of number: Int) -> Int {
+            records[number].offset + records[number].keyCount + records[number].valueCount
+        }
+
         func show<Result>(
             _ number: Int, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) -> Result {
@@ -78,31 +79,23 @@ public final class PortableFamily {
 
     func chunk(_ file: Int) throws(EngineError) -> Chunk {
         if let held, held.file == file { return held.chunk }
-        if let chunk = cached[file] { return chunk }
         held = nil
         let listed = manifest.files[file]
-        let path = try ExportFile.path(listed, in: directory)
+        let path = try path(of: file)
         let bytes = try readFile(path, limit: EngineLimits.valueBytesMax + (4 << 20))
         guard bytes.count == Int(clamping: listed.bytes), crc32c(bytes) == listed.crc32c else {
             throw .corruption(place: "\(path) is not the file that the manifest lists")
         }
         let chunk = try Chunk(bytes, path: path)
         held = (file, chunk)
-        cached[file] = chunk
-        cachedBytes += bytes.count
-        trimCache()
         firstKeys[file] = chunk.show(0) { key, _ in Array(key) }
         return chunk
     }
 
-    /// Frees all chunks. A later read loads them again.
-    package func releaseChunks() { (held, cacheBytesMax) = (nil, 0) }
+    func path(of file: Int) throws(EngineError) -> String { try ExportFile.path(manifest.files[file], in: directory) }
 
-    private func trimCache() {
-        while cachedBytes > cacheBytesMax, let file = cached.keys.randomElement() {
-            cachedBytes -= cached.removeValue(forKey: file)?.bytes.count ?? 0
-        }
-    }
+    /// Frees the chunk in memory. A later read loads it again.
+    package func releaseChunk() { held = nil }
 
     private func firstKey(_ file: Int) throws(EngineError) -> [UInt8] {
         if let known = firstKeys[file] { return known }
@@ -112,17 +105,21 @@ public final class PortableFamily {
 
     /// Where the first record that is not below `key` lies: the file that it must be in, or follows.
     func position(_ key: [UInt8]) throws(EngineError) -> (file: Int, record: Int) {
-        // The last file whose first key is not above `key`.
+        guard let file = try file(holding: key) else { return (0, 0) }
+        let chunk = try chunk(file)
+        let record = chunk.lowerBound(key)
+        return record < chunk.count ? (file, record) : (file + 1, 0)
+    }
+
+    /// The last file whose first key is not above `key`.
+    func file(holding key: [UInt8]) throws(EngineError) -> Int? {
         var low = 0
         var high = manifest.files.count
         while low < high {
             let middle = (low + high) / 2
             if compareKeys(try firstKey(middle), key) <= 0 { low = middle + 1 } else { high = middle }
         }
-        guard low > 0 else { return (0, 0) }
-        let chunk = try chunk(low - 1)
-        let record = chunk.lowerBound(key)
-        return record < chunk.count ? (low - 1, record) : (low, 0)
+        return low > 0 ? low - 1 : nil
     }
 
     public func get(_ key: [UInt8]) throws(EngineError) -> [UInt8]? {

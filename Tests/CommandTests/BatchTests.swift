@@ -1,5 +1,5 @@
 import FlotillaClientCommands
-import FlotillaInspect
+import FlotillaDataModel
 import Keyspace
 import Testing
 

@@ -34,6 +34,27 @@ import Testing
         }
     }
 
+    @Test func theBlockIndexReadsOnlyTheBlocksOfARange() throws {
+        try withExport(records: 900, valueBytes: 5000) { view, exported in
+            func rows(_ cursor: any Cursor) throws -> [Data] {
+                try (0..<20).compactMap { _ in try cursor.next { Data($0) + Data($1) } }
+            }
+            let index = PortableBlockIndex(exported)
+            for number in (0..<910).map({ $0 * 577 % 910 }) {
+                let (lower, upper) = (number == 0 ? [] : key(number) + (number % 3 == 0 ? [0] : []), key(number + 6))
+                let expected = try rows(view.cursor(family, lower: lower, upper: upper, reverse: false))
+                #expect(try rows(index.cursor(lower: lower, upper: upper)) == expected)
+            }
+            exported.releaseChunk()
+            let file = URL(fileURLWithPath: "\(directory)/0.chunk")
+            var bytes = try Data(contentsOf: file)
+            bytes[100] ^= 1
+            try bytes.write(to: file)
+            #expect(try rows(index.cursor(lower: key(50), upper: key(55))).count == 5)
+            #expect(throws: EngineError.self) { try rows(index.cursor(lower: key(0), upper: nil)) }
+        }
+    }
+
     @Test func anEmptyFamilyHasNothingToShow() throws {
         try withExport(records: 0, valueBytes: 1) { _, exported in
             let absent = try exported.get(key(1))

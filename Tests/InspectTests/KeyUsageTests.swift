@@ -105,6 +105,30 @@ import Testing
         }
     }
 
+    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite]) func deletesLeaveTombstonesOrFreePages(kind: EngineKind)
+        throws
+    {
+        try withScratchDirectory { root in
+            let engine = try #require(try kind.open("\(root)/engine") as? any InspectableEngine & CompactableEngine)
+            var (puts, deletes) = (WriteBatch(), WriteBatch())
+            for number: UInt8 in 1...100 {
+                puts.put(FamilyID(1), key: [number], value: NodeFixture.value(Int(number), 20_000))
+                if number <= 3 { deletes.delete(FamilyID(1), key: [number]) }
+            }
+            try engine.createFamily(FamilyID(1))
+            try engine.write(puts, durability: .synced)
+            try engine.rewrite(CompactionProgress())
+            try engine.write(deletes, durability: .synced)
+            try engine.close()
+            let files = try #require(try kind.open("\(root)/engine", readOnly: true) as? any InspectableEngine).files()
+            if let levels = files.levels {
+                #expect(levels.map(\.tombstones) == [3, 0] && levels.map(\.entries) == [3, 100])
+            } else {
+                #expect((40_000...400_000).contains(try #require(files.pages).freeBytes))
+            }
+        }
+    }
+
     @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite]) func damageNamesTheFile(kind: EngineKind) throws {
         try Stores.with(kind) { stores in
             let engine = try kind.open("\(stores.node)/engine")

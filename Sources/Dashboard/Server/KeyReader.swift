@@ -72,13 +72,14 @@ struct KeyReader: Sendable {
     }
 
     func scan(_ question: HTTPQuestion) async throws -> Answer.KeyPage {
-        let filter = try KeyFilter(question)
+        let filter = try KeyQuery(question)
+        guard filter.window > 0 else { return Answer.KeyPage(pairs: [], after: nil) }
         // Keys first: a page of long values from every shard at once would be too much.
         let found = try await client.scan(
             start: filter.start, end: filter.end, limit: filter.window + 1, keysOnly: true)
         let window = found.prefix(filter.window).map(\.key)
         let candidates = window.filter(filter.matches)
-        let (pairs, consumed) = try await read(candidates.prefix(KeyFilter.readsMax), filter)
+        let (pairs, consumed) = try await read(candidates.prefix(KeyQuery.readsMax), filter)
         let examined = consumed < candidates.count ? window.prefix { $0 != candidates[consumed] } : window[...]
         var page = Answer.KeyPage(pairs: pairs, after: examined.count < found.count ? examined.last : nil)
         if filter.isSelective { page.examined = examined.count }
@@ -86,7 +87,7 @@ struct KeyReader: Sendable {
     }
 
     /// Reads keys in order until the page is full or its budget is spent.
-    private func read(_ keys: ArraySlice<[UInt8]>, _ filter: KeyFilter) async throws
+    private func read(_ keys: ArraySlice<[UInt8]>, _ filter: KeyQuery) async throws
         -> (pairs: [Answer.KeyPage.Pair], consumed: Int)
     {
         var pairs: [Answer.KeyPage.Pair] = []

@@ -13,6 +13,11 @@ public struct RedisDatabase: Sendable, Hashable {
 
     public var isStandalone: Bool { !prefix.isEmpty }
 
+    /// The standalone database that a stored key belongs to.
+    package static func holding(_ key: UnsafeRawBufferPointer) -> RedisDatabase? {
+        key.starts(with: "{db".utf8) ? standalone.first { key.starts(with: $0.prefix) } : nil
+    }
+
     public func storedKey(_ key: [UInt8]) -> [UInt8] { isStandalone ? prefix + key : key }
     public func clientKey(_ stored: [UInt8]) -> [UInt8] {
         isStandalone ? Array(stored.dropFirst(prefix.count)) : stored

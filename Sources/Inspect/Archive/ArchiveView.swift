@@ -15,13 +15,19 @@ public final class ArchiveView: ReadView {
 
     private let current: CurrentFamily
 
-    /// The only family that keeps chunks in memory. The views of one store share it.
+    /// The only family that keeps data in memory. The views of one store share it.
     final class CurrentFamily {
-        fileprivate var family: PortableFamily? { didSet { if oldValue !== family { oldValue?.releaseChunks() } } }
+        private var family: PortableFamily?
+        /// For reading collections, whose elements are not stored in key order.
+        fileprivate private(set) var elements: PortableBlockIndex?
+
+        fileprivate func select(_ next: PortableFamily) {
+            guard next !== family else { return }
+            family?.releaseChunk()
+            (family, elements) = (next, PortableBlockIndex(next))
+        }
     }
 
-    /// For reading collections, whose elements are not stored in key order.
-    private static let cacheBytes: Int = 64 << 20
     private static let log = FamilyID(2)
     private static let metaFamily = FamilyID(3)
     private static let firstFamily: UInt64 = 16
@@ -63,8 +69,12 @@ public final class ArchiveView: ReadView {
             let rows = Array(meta[first..<max(first, end)])
             return RowsCursor(reverse ? rows.reversed() : rows, contents)
         default:
-            if lower.count > 1, lower[0] == KeyRows.element { try portable(family).cacheBytesMax = Self.cacheBytes }
-            return try portable(family).cursor(lower: lower, upper: upper, reverse: reverse, reading: contents)
+            let rows = try portable(family)
+            if lower.count > 1, lower[0] == KeyRows.element, !reverse, contents == .pairs, let index = current.elements
+            {
+                return try index.cursor(lower: lower, upper: upper)
+            }
+            return try rows.cursor(lower: lower, upper: upper, reverse: reverse, reading: contents)
         }
     }
 
@@ -80,7 +90,7 @@ public final class ArchiveView: ReadView {
 
     private func portable(_ family: FamilyID) throws(EngineError) -> PortableFamily {
         guard let found = families[family] else { throw .familyMissing(family) }
-        current.family = found
+        current.select(found)
         return found
     }
 }

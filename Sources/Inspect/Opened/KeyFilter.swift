@@ -12,8 +12,7 @@ package struct KeyFilter {
     package init(
         prefix: [UInt8] = [], start: [UInt8] = [], end: [UInt8] = [], types: [ValueType] = [], pattern: Glob? = nil
     ) {
-        let given = ScanRange(start: start, end: end, prefix: prefix)
-        range = ScanRange(start: given.start, end: given.end, prefix: pattern?.prefix ?? [])
+        range = ScanRange(start: start, end: end, prefix: prefix).narrowed(to: pattern)
         (self.types, self.pattern) = (types, pattern)
     }
 

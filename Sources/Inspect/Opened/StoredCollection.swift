@@ -84,8 +84,4 @@ extension UserShard {
             StoredCollection(key, row: $0, in: self)
         }
     }
-
-    public func hasHadCollections() throws(EngineError) -> Bool {
-        try group.view.get(family.family, key: [KeyRows.lastCollection]) != nil
-    }
 }

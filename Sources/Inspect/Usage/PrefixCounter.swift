@@ -1,3 +1,5 @@
+internal import FlotillaDataModel
+
 /// Counts keys by prefix in bounded memory.
 ///
 /// Each level has a table. A full table drops its lighter half (weighted Misra-Gries), which keeps every prefix above
@@ -52,7 +54,7 @@ struct PrefixCounter {
         close(longerThan: common)
         var position = open.last?.length ?? options.prefix.count
         // The database of a standalone Redis key is an additional level.
-        let tagEnd = key.starts(with: "{db".utf8) ? key.prefix(8).firstIndex(of: UInt8(ascii: "}")) ?? -1 : -1
+        let tagEnd = (RedisDatabase.holding(key)?.prefix.count ?? 0) - 1
         let depth = options.depth + (tagEnd >= options.prefix.count ? 1 : 0)
         while open.count < depth, position < min(key.count, options.prefix.count + Self.prefixBytesMax) {
             if isSeparator[Int(key[position])] || position == tagEnd {

@@ -2,7 +2,6 @@ import ArgumentParser
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
-internal import FlotillaInspect
 import FlotillaInspectCommands
 internal import Keyspace
 

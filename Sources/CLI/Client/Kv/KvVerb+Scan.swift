@@ -1,7 +1,7 @@
 import ArgumentParser
 import Client
 import FlotillaCommandSupport
-internal import FlotillaInspect
+internal import FlotillaDataModel
 internal import Keyspace
 
 extension KvVerb {

@@ -52,7 +52,7 @@ public struct DumpCommand: ReadingCommand {
         try worker.output.write(recordFormat.header)
         for shard in shards {
             var writer = RecordWriter(recordFormat, shard: shard.shard)
-            try shard.show(selection.prefix, worker) { key, record, buffer in
+            try shard.show(KeyFilter(prefix: selection.prefix), worker) { key, record, buffer in
                 if let name = databases.select(key, in: &buffer) {
                     writer.append(key: name, value: record.value, expiry: record.end, to: &buffer)
                 }

@@ -9,7 +9,7 @@ struct StoreHTML {
         h1 { margin-bottom: 0; } td.words { white-space: pre; } .plots { align-items: start; }
         .plots > * { max-width: 100%; } .treemap { width: 100%; font: 13px system-ui, sans-serif; }
         .treemap rect { stroke: var(--page); stroke-width: 2; } .treemap text { fill: #14181d; }
-        .bars { display: grid; grid-template-columns: max-content 7rem max-content; gap: .1rem .5rem; font-size: 13px;
+        .bars { display: grid; grid-template-columns: max-content 12rem max-content; gap: .1rem .5rem; font-size: 13px;
           align-items: center; text-align: right; margin-top: .4rem; }
         .bars i, .columns i { background: #4c86c6; } .bars i { height: .8em; }
         .columns { display: flex; align-items: end; height: 6rem; border-bottom: 1px solid var(--line); }

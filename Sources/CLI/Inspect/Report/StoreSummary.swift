@@ -76,6 +76,7 @@ struct StoreSummary {
 
     private func internalRows(_ summary: KeySummary) -> String? {
         let parts = [
+            ("Raft log", report.groups.reduce(0) { $0 + Int($1.log?.bytes ?? 0) }),
             ("sessions and indexes", summary.internalBytes), ("watch history", summary.watchHistoryBytes),
             ("deleted elements", summary.deletedBytes),
         ]

@@ -23,10 +23,10 @@ package struct DatabaseSelector {
     /// Appends `SELECT` if the database changes. Returns the key's name in the dump, or `nil` to skip the key.
     package mutating func select(_ key: UnsafeRawBufferPointer, in output: inout [UInt8]) -> UnsafeRawBufferPointer? {
         guard isStandalone else {
-            keepsPrefixes = keepsPrefixes || Self.database(of: key) != nil
+            keepsPrefixes = keepsPrefixes || RedisDatabase.holding(key) != nil
             return key
         }
-        guard let database = Self.database(of: key) else {
+        guard let database = RedisDatabase.holding(key) else {
             skippedKeys += 1
             return nil
         }
@@ -35,9 +35,5 @@ package struct DatabaseSelector {
             output += "*2\r\n$6\r\nSELECT\r\n$\(String(database.number).utf8.count)\r\n\(database.number)\r\n".utf8
         }
         return UnsafeRawBufferPointer(rebasing: key.dropFirst(database.prefix.count))
-    }
-
-    private static func database(of key: UnsafeRawBufferPointer) -> RedisDatabase? {
-        key.starts(with: "{db".utf8) ? RedisDatabase.standalone.first { key.starts(with: $0.prefix) } : nil
     }
 }

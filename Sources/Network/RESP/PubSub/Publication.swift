@@ -16,7 +16,7 @@ public struct Publication: Sendable, Equatable {
 
     /// The messages for an event. In standalone mode, a key outside the databases has none.
     package static func notifications(of event: KeyspaceEvent, isStandalone: Bool) -> [Publication] {
-        let database = isStandalone ? RedisDatabase.standalone.first { event.key.starts(with: $0.prefix) } : .keyspace
+        let database = isStandalone ? event.key.withUnsafeBytes(RedisDatabase.holding) : .keyspace
         guard let database else { return [] }
         let (key, name) = (database.clientKey(event.key), Array(event.name.utf8))
         func message(_ kind: String, _ subject: [UInt8], _ payload: [UInt8]) -> [Publication] {

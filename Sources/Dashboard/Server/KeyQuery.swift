@@ -1,10 +1,9 @@
-internal import Bytes
 internal import FlotillaDashboardModel
 internal import FlotillaDataModel
 package import FlotillaHTTPService
 
 /// The parameters of `GET /api/keys/scan`, and the range of keys that one request examines.
-package struct KeyFilter: Sendable {
+package struct KeyQuery: Sendable {
     /// Each key that matches the pattern is read, to learn its type and value.
     static let readsMax: Int = 1_000
     private static let matchesMax: Int = 10_000
@@ -33,14 +32,13 @@ package struct KeyFilter: Sendable {
         }
         glob = pattern.isEmpty ? nil : Glob(pattern)
 
-        let (given, literal) = (try request.bytes("prefix") ?? [], glob?.prefix ?? [])
-        let prefix = literal.starts(with: given) ? literal : given
-        start = try request.bytes("after").flatMap { $0.lexicographicallyPrecedes(prefix) ? nil : $0 + [0] } ?? prefix
-        end = successor(ofPrefix: prefix) ?? []
+        let first = try request.bytes("after").map { $0 + [0] } ?? []
+        let range = ScanRange(start: first, prefix: try request.bytes("prefix") ?? []).narrowed(to: glob)
+        (start, end) = (range.start, range.end)
         if pattern.isEmpty {
             window = type == nil ? limit : Self.readsMax
         } else {
-            window = prefix.starts(with: literal) ? min(Self.matchesMax, Self.matchingBudget / pattern.count) : 0
+            window = range.isEmpty ? 0 : min(Self.matchesMax, Self.matchingBudget / pattern.count)
         }
     }
 

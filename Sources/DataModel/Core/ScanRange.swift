@@ -14,6 +14,11 @@ package struct ScanRange: Equatable {
         }
     }
 
+    /// Leaves out the keys that cannot match a pattern because of its literal prefix.
+    package func narrowed(to pattern: Glob?) -> ScanRange {
+        ScanRange(start: start, end: end, prefix: pattern?.prefix ?? [])
+    }
+
     /// No key can be in it.
     package var isEmpty: Bool { !end.isEmpty && !start.lexicographicallyPrecedes(end) }
 }

@@ -2,9 +2,9 @@ import FlotillaDashboard
 import FlotillaHTTPService
 import Testing
 
-@Suite struct KeyFilterTests {
-    private func filter(_ query: String) throws -> KeyFilter {
-        try KeyFilter(#require(HTTPQuestion(method: "GET", target: "/?\(query)", headers: [:], body: [])))
+@Suite struct KeyQueryTests {
+    private func filter(_ query: String) throws -> KeyQuery {
+        try KeyQuery(#require(HTTPQuestion(method: "GET", target: "/?\(query)", headers: [:], body: [])))
     }
 
     @Test(arguments: ["prefix=ab", "pattern=ab*c", "prefix=a&pattern=ab*", "prefix=ab&pattern=a*&after=a"])
