@@ -5,7 +5,7 @@ internal import Keyspace
 extension FlotillaClient {
     package static let lockTTLs: ClosedRange<Duration> = .seconds(1) ... .seconds(86_400)
     private static let labelBytesMax: Int = 512
-    private static let releaseTimeout: Duration = .seconds(2)
+    private static let releaseTimeoutMin: Duration = .seconds(2)
 
     /// Waits for a lock by watching it. Once it waits, it outlasts outages. Cancellation throws `unavailable`.
     ///
@@ -92,8 +92,10 @@ extension FlotillaClient {
         throw ClientError(.unavailable, "waiting for the lock was cancelled")
     }
 
-    func release(_ claim: LockClaim) async {
-        _ = await Task { try? await transact(claim.release, until: ClientClock.now + Self.releaseTimeout) }.value
+    /// Tries until the client's deadline, unless the key expires before it.
+    func release(_ claim: LockClaim, expiringIn remaining: Duration) async {
+        let timeout = max(Self.releaseTimeoutMin, min(options.deadline, remaining))
+        _ = await Task { try? await transact(claim.release, until: ClientClock.now + timeout) }.value
     }
 
     private func newClaim(_ key: [UInt8], ttl: Duration, label: String) throws(ClientError) -> LockClaim {

@@ -47,11 +47,12 @@ public final class FlotillaLock: Sendable {
     /// Deletes the key if this holder still owns it. If that fails, the key expires. It also works in a cancelled task.
     public func release() async {
         renewals.cancel()
+        let remaining = isHeld ? remaining : .zero
         await client.release(
             shared.claim.withLock { claim in
                 claim.end()
                 return claim
-            })
+            }, expiringIn: remaining)
     }
 
     private static func renew(_ shared: Shared, _ client: FlotillaClient) async {

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 import grpc
@@ -212,6 +213,15 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
         with Background(cluster, "--default-signal=INT", PROGRAM, *words, "kill -INT $$", program="env") as interrupted:
             interrupted.require_exit(-signal.SIGINT, "")
         cluster.run("kv", "put", "job", "data")
+        slow = ["lock", "slow", "--ttl=10m", "--timeout=120"]
+        with Background(cluster, *slow, "--", "sh", "-c", "echo; exec sleep 90") as held:
+            held.lines(1)
+            cluster.group(100)[0].kill()
+            held.process.terminate()
+            time.sleep(3)
+            cluster.group(100)[0].start()
+            held.process.wait(120)
+        require(not cluster.get("slow"), "a release must outlast a short outage")
         script = '"$0" lock other -- cat <(echo inherited) && "$0" kv watch job --initial | head -1'
         with Background(cluster, "-c", script, PROGRAM, program="bash") as shell:
             shell.require_exit(0, "")
@@ -225,7 +235,7 @@ def lock_holder_stops_all_descendants_when_it_cannot_hold_the_lock(engine):
     script = "(setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 90' &); sleep 90"
     with one_group(engine).up() as cluster:
         for fault in ("killed", "overwritten", "cut off"):
-            with Background(cluster, "lock", fault, "--ttl", "4s", "--", "sh", "-c", script) as holder:
+            with Background(cluster, "lock", fault, "--ttl", "12s", "--", "sh", "-c", script) as holder:
                 orphan = Path(f"/proc/{holder.lines(1)[0]}/cwd")
                 if fault == "killed":
                     holder.process.kill()
