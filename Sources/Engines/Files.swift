@@ -16,7 +16,7 @@ package func directoryEntries(_ path: String) -> [String]? {
 }
 
 /// Bytes that the files of a directory occupy on disk.
-func directoryBytes(_ path: String, suffix: String = "") -> UInt64 {
+package func directoryBytes(_ path: String, suffix: String = "") -> UInt64 {
     var total: UInt64 = 0
     for name in directoryEntries(path) ?? [] where name.hasSuffix(suffix) {
         var status = stat()

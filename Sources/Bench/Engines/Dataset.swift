@@ -50,10 +50,12 @@ package struct Dataset: Sendable {
         self.keys = keys
         self.valueBytes = valueBytes
         var random = Randomness(UInt64(valueBytes))
-        values = (0..<Self.valuesMax).map { _ in
-            // Half of a value compresses, half doesn't.
-            (0..<valueBytes).map { $0 < valueBytes / 2 ? UInt8(truncatingIfNeeded: random.next()) : 0x76 }
-        }
+        values = (0..<Self.valuesMax).map { _ in Self.value(bytes: valueBytes, &random) }
+    }
+
+    /// Half of a value compresses, and half does not.
+    fileprivate static func value(bytes: Int, _ random: inout Randomness) -> [UInt8] {
+        (0..<bytes).map { $0 < bytes / 2 ? UInt8(truncatingIfNeeded: random.next()) : 0x76 }
     }
 
     /// Bytes of one generated key and value.
@@ -129,15 +131,25 @@ struct PutBatch {
 
     /// Makes a put write a row of the data set, and returns its size in bytes.
     ///
-    /// - Parameter version: varies the value, because SQLite skips an overwrite that changes nothing. `nil` loads it.
+    /// - Parameter version: varies the value, because SQLite does not rewrite unchanged pages. `nil` loads the row
+    ///   into a new batch.
     @discardableResult mutating func set(_ index: Int, row: Int, version: UInt64?) -> Int {
         data.setKey(&puts[index].key, row: row)
         if let source = data.source {
             var value = Array(source.value(row))
-            if let version, !value.isEmpty { value[value.count - 1] = UInt8(truncatingIfNeeded: version) }
+            if let version {
+                for place in stride(from: value.count - 1, through: 0, by: -512) {
+                    value[place] = UInt8(truncatingIfNeeded: version)
+                }
+            }
             values[puts[index].value] = value
+        } else if let version {
+            puts[index].value = Int(version % UInt64(data.values.count))
         } else {
-            puts[index].value = Int((version ?? UInt64(row)) % UInt64(data.values.count))
+            // Repeated values would compress far better than by half.
+            var random = Randomness(UInt64(row))
+            puts[index].value = values.count
+            values.append(Dataset.value(bytes: data.valueBytes, &random))
         }
         return data.bytes(rows: row..<row + 1)
     }

@@ -2,6 +2,7 @@ public import ArgumentParser
 internal import Bytes
 internal import Engines
 internal import FlotillaCommandSupport
+internal import FlotillaInspect
 internal import FoundationEssentials
 internal import Glibc
 
@@ -75,19 +76,11 @@ public struct EnginesCommand: ParsableCommand {
         }
         if let from {
             let outputs = [("--directory", directory ?? FileManager.default.temporaryDirectory.path), ("--html", html)]
-            for case (let option, let path?) in outputs where Self.isInside(path, from) {
+            for case (let option, let path?) in outputs where InspectFiles.isInside(path, from) {
                 throw ValidationError("\(path) is inside the source, which must not change; choose another \(option).")
             }
         }
         _ = try readBaseline()
-    }
-
-    /// Follows symbolic links. `path` need not exist.
-    private static func isInside(_ path: String, _ directory: String) -> Bool {
-        var existing = URL(fileURLWithPath: path).absoluteURL.standardized
-        for _ in existing.pathComponents where !fileExists(existing.path) { existing.deleteLastPathComponent() }
-        let root = URL(fileURLWithPath: directory).absoluteURL.resolvingSymlinksInPath()
-        return existing.resolvingSymlinksInPath().pathComponents.starts(with: root.pathComponents)
     }
 
     private func readBaseline() throws(ValidationError) -> Baseline? {

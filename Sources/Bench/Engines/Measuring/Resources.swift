@@ -63,17 +63,6 @@ package enum AllocationCounter {
     package static var count: UInt64? { function?() }
 }
 
-/// Bytes that the files of a directory occupy on disk.
-func occupiedBytes(_ path: String) -> UInt64 {
-    var total: UInt64 = 0
-    for name in (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] {
-        var status = stat()
-        guard lstat("\(path)/\(name)", &status) == 0 else { continue }
-        total += status.st_mode & S_IFMT == S_IFDIR ? occupiedBytes("\(path)/\(name)") : UInt64(status.st_blocks) * 512
-    }
-    return total
-}
-
 func makeDirectory(_ path: String) throws {
     do throws(EngineError) { try makeDirectories(path, isPassing: true) } catch { throw BenchError("\(error)") }
 }

@@ -5,6 +5,7 @@ internal import FlotillaCommandSupport
 enum DiskSpace {
     private static let rowOverheadBytes: Int = 16
     private static let journalBytes: Int = 16 << 20
+    static let checkIntervalBytes: Int = 4 << 20
 
     /// Allows twice the data per copy, for half-empty pages and compaction.
     static func needed(_ plan: BenchPlan, rows: Int, bytes: Int) -> Int {
@@ -12,6 +13,13 @@ enum DiskSpace {
         let engines = plan.subjects.count { $0.engine != .memory }
         let filled = plan.workloads.contains(.memory) ? 2 * plan.fillBytes : 0
         return engines * (copies * 2 * (bytes + rows * rowOverheadBytes) + journalBytes) + filled
+    }
+
+    /// The log of `log-apply` grows with the engine's speed, so `needed` cannot include it.
+    static func requireSpaceForLog(in directory: String) throws(BenchError) {
+        guard let free = diskFreeBytes(directory), free < 4 * journalBytes else { return }
+        throw BenchError(
+            "log-apply stopped with \(humanBytes(free)) free in \(directory); use fewer --seconds or a larger disk")
     }
 
     static func require(_ bytes: Int, in directory: String) throws(BenchError) {

@@ -47,7 +47,7 @@ extension RoundRunner {
             Self.mebibytes("churn, most", samples.max() ?? 0),
         ]
         round.anonymousBytes = max(mostFilling, filled, samples.max() ?? 0)
-        round.diskBytes = occupiedBytes(engineDirectory)
+        round.diskBytes = directoryBytes(engineDirectory)
         try subject.close()
         removeTree(directory, itself: true)
     }

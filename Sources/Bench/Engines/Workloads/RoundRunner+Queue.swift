@@ -8,7 +8,7 @@ extension RoundRunner {
         let writer = loaded.subject.writer()
         var batch = PutBatch(count: 1, family: BenchFamily.queue, loaded.data)
         for item in queued {
-            batch.set(0, row: item, version: nil)
+            batch.set(0, row: item, version: UInt64(item))
             batch.puts[0].key = Dataset.key(item)
             try writer.write(batch, synced: false)
         }

@@ -32,12 +32,18 @@ extension RoundRunner {
         let count = cell.batch ?? 1
         let writer = loaded.subject.writer()
         var batch = PutBatch(log: count, applied: [UInt8](repeating: 1, count: Self.appliedIndexBytes), data)
-        var written = 0
+        var (written, checked) = (0, -DiskSpace.checkIntervalBytes)
         let meter = Meter.start()
         try round.repeatCalls(
             seconds: seconds, perDraw: 1, keysPerCall: count,
             draw: { written += batch.drawEntries(count, from: &logIndex, &random, of: data.keys) },
-            { _ in try writer.write(batch, synced: true) })
+            { _ in
+                if written - checked >= DiskSpace.checkIntervalBytes {
+                    checked = written
+                    try DiskSpace.requireSpaceForLog(in: directory)
+                }
+                try writer.write(batch, synced: true)
+            })
         try endWrites(loaded.subject, synced: false, &round)
         meter.stop(&round)
         // What a client wrote counts once, so log and row are both in the factor.

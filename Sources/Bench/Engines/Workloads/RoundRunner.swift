@@ -92,7 +92,7 @@ package final class RoundRunner {
             }
         }
         round.anonymousBytes = max(round.anonymousBytes, anonymousBytesNow())
-        round.diskBytes = max(round.diskBytes, occupiedBytes(engineDirectory))
+        round.diskBytes = max(round.diskBytes, directoryBytes(engineDirectory))
         round.loadedDiskBytes = loadedDiskBytes
         return round
     }
@@ -142,7 +142,7 @@ package final class RoundRunner {
         try fill(BenchFamily.data, made)
         guard canReopen else { return made }
         // An open engine also has preallocated log files, whose size does not depend on the data.
-        return Loaded(data: data, subject: try reopen(data) { loadedDiskBytes = occupiedBytes(engineDirectory) })
+        return Loaded(data: data, subject: try reopen(data) { loadedDiskBytes = directoryBytes(engineDirectory) })
     }
 
     /// Creates a family and loads every key of the data set, in order.
