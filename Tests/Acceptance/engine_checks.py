@@ -214,7 +214,7 @@ def file_contents(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-@check(["all"])
+@check(["all"], slow="it runs in a browser")
 def engine_benchmark_reports_on_a_backup(engine: str) -> None:
     source = Path(ROOT, "Tests/Fixtures/archive-3-users/backup")
     with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:

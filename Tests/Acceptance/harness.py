@@ -330,6 +330,8 @@ class Cluster:
             if join and groups:
                 self.run("controller", "join", *groups, timeout=60)
             self.ready()
+            if self.resp_ports:
+                wait_for("the groups to activate their version", self.has_one_version, 60)
         except BaseException:
             # `with Cluster().up()` has not been entered yet: nobody else would stop what runs.
             self.__exit__(*sys.exc_info())
@@ -340,6 +342,11 @@ class Cluster:
         """Every shard is served and nothing is on the move."""
         wait_for("settled shards", lambda: self.settled(), 60)
         wait_for("answers of every shard", lambda: self.cli("kv", "scan", "--limit", "1", "--timeout", "5")[0] == 0, 60)
+
+    def has_one_version(self):
+        """Until then, a new group refuses newer Redis commands with TRYAGAIN."""
+        nodes = json.loads(self.cli("upgrade", "status", "-w", "json")[1] or "{}").get("nodes", [])
+        return len({node.get("activeVersion") for node in nodes} - {None}) <= 1
 
     def settled(self):
         config = self.query()

@@ -72,7 +72,7 @@ def check_page(cluster, path):
         require(text.startswith("204 keys") and MARKUP + "1" in text and "private-value" not in text, text)
 
 
-@check(["mixed"])
+@check(["mixed"], slow="it runs in a browser")
 def inspector_counts_keys_and_includes_elements(engine):
     options = {"groups": (100,), "controllers": 1, "shards": 2, "resp": ["--resp-proxy"]}
     with Cluster(engine, **options).up() as cluster, Cluster("lmdb", **options) as restored:

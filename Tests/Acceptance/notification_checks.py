@@ -38,13 +38,19 @@ MULTI, SET @a 1, LPUSH @a x, DEL @a, SADD @a x, EXEC, WATCH @b, SET @b 1, MULTI,
 EVAL redis.call('rpush',KEYS[1],1);redis.call('lpop',KEYS[1]) 1 @a"""
 
 
-def enable(port, flags):
-    with Line(port) as line:
+def enable(ports, flags):
+    def setting(port):
+        with Line(port) as line:
+            return line.ask("CONFIG", "GET", SETTING)
+
+    with Line(ports[0]) as line:
         equal(line.ask("CONFIG", "SET", SETTING, flags), b"+OK")
+    # CONFIG SET does not wait for a slow node.
+    wait_for("every node to have the setting", lambda: all(setting(port) == array(SETTING, flags) for port in ports), 60)
 
 
 def subscribe(port, pattern="__key*__:*"):
-    line = Line(port)
+    line = Line(port, timeout=60)
     line.ask("PSUBSCRIBE", pattern)
     return line
 
@@ -80,7 +86,7 @@ def keyspace_notifications_match_redis(engine):
             tested = {*WRITES.lower().replace(",", " ").split(), "delifeq"}
             writing = {row[1][1:].decode() for row in line.ask("COMMAND")[1:] if b"+write" in row[3]}
             require("set" in writing and writing <= tested, f"add to WRITES: {writing - tested}")
-        enable(far, "E$")
+        enable([far, near], "$E")
         with subscribe(near) as first, subscribe(far) as second:
             for key in ("outside", "{db3}k"):
                 cluster.run("kv", "put", key, "v")
@@ -91,11 +97,11 @@ def keyspace_notifications_match_redis(engine):
 def keyspace_notifications_stay_on_the_leader_in_cluster_mode(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=True).up() as cluster:
         nodes = cluster.group(100)
-        enable(nodes[0].resp_port, "E$")
+        enable([node.resp_port for node in nodes], "$E")
         subscribers = {node.address: subscribe(node.resp_port) for node in nodes}
         for key in ("before", "after"):
             cluster.run("kv", "put", key, "v")
-            ready = select.select([line.socket for line in subscribers.values()], [], [], 10)[0]
+            ready = select.select([line.socket for line in subscribers.values()], [], [], 60)[0]
             equal(len(ready), 1)
             node = next(node for node in nodes if subscribers[node.address].socket in ready)
             equal(message(subscribers[node.address]), f"__keyevent@0__:set {key}")
@@ -114,7 +120,7 @@ def keyspace_notifications_reach_every_gateway(engine):
         with subscribe(near) as first, subscribe(far) as second, Line(near) as writer:
             with subscribe(far, "probe"):
                 wait_for("the gateways to know each other", lambda: writer.ask("PUBLISH", "probe", "") == b":1")
-            enable(near, "K$")
+            enable([near, far], "$K")
             for key in "abcdefgh":
                 equal(writer.ask("SET", key, 1), b"+OK")
                 equal([message(first), message(second)], [f"__keyspace@0__:{key} set"] * 2)

@@ -557,19 +557,20 @@ def words(line):
 
 
 @contextlib.contextmanager
-def redis_server(directory, password=None):
-    """The port of a cluster of one."""
+def redis_server(directory, password=None, clustered=True):
+    """The port of a cluster of one, or of a standalone server."""
     # Its nodes talk to each other at a port of their own, which would be 10,000 above and might be somebody's.
     port, bus = free_ports(2)
     redis = subprocess.Popen(
         [shutil.which("redis-server") or "redis-server", "--port", str(port), "--cluster-port", str(bus), "--bind",
-         "127.0.0.1", "--save", "", "--dir", directory, "--cluster-enabled", "yes"],
+         "127.0.0.1", "--save", "", "--dir", directory, "--cluster-enabled", "yes" if clustered else "no"],
         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_for("redis-server", lambda: can_connect(port))
         with Line(port) as line:
-            line.ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-            wait_for("redis' cluster", lambda: b"cluster_state:ok" in line.ask("CLUSTER", "INFO"))
+            if clustered:
+                line.ask("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+                wait_for("redis' cluster", lambda: b"cluster_state:ok" in line.ask("CLUSTER", "INFO"))
             if password:
                 line.ask("CONFIG", "SET", "requirepass", password)
         yield port

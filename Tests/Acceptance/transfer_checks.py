@@ -73,10 +73,11 @@ def standalone_dumps_round_trip_in_every_format(engine):
         code, commands, error = cluster.cli(*dump, "resp", "--standalone")
         require(code == 0 and "skipped 1 key " in error, f"exit {code}: {error}")
         equal(line.ask("FLUSHALL"), b"+OK")
-        with redis_server(cluster.path) as redis_port:
+        with redis_server(cluster.path, clustered=False) as redis_port:
             for target in (port, redis_port):
                 pipe = ["redis-cli", "-p", str(target), "--pipe"]
-                subprocess.run(pipe, input=commands, check=True, capture_output=True, timeout=120)
+                done = subprocess.run(pipe, input=commands, check=False, capture_output=True, timeout=120)
+                require(done.returncode == 0, f"{'Flotilla' if target == port else 'Redis'}: {done.stderr}")
                 with Line(target, timeout=60) as loaded:
                     equal(state(loaded), expected)
 

@@ -186,11 +186,11 @@ class Browser:
     def navigate(self, url):
         # Only a change of the hash doesn't load anew, so the page is left first.
         self.call("Page.navigate", url="about:blank")
-        self.wait_for("location.href === 'about:blank'")
+        self.wait_for("location.href === 'about:blank'", 60)
         answer = self.call("Page.navigate", url=url)
         if "errorText" in answer:
             raise BrowserError(f"{url}: {answer['errorText']}")
-        self.wait_for("document.readyState === 'complete'")
+        self.wait_for("document.readyState === 'complete'", 60)
 
     def evaluate(self, expression, seconds=30):
         answer = self.call("Runtime.evaluate", seconds, expression=expression, returnByValue=True, awaitPromise=True)

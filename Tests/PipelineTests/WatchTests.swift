@@ -248,14 +248,12 @@ private final class TestWatch: @unchecked Sendable {
         #expect(try rig.open().error()?.code == .noSpace)
     }
 
-    @Test func aWatchWaitsUntilANewGroupHasTheControllersVersion() throws {
+    @Test func aWatchOfANewGroupCanBeRetried() throws {
         let rig = try Rig(version: .v2)
         rig.node.controllerVersion = .v4
-        let watch = rig.open()
-        #expect(try watch.error() == nil && watch.updates.isEmpty)
+        #expect(try rig.open().error()?.code == .busy)
         try rig.node.activate(.v4)
-        try rig.node.runTimers(milliseconds: 3_000)
-        #expect(try watch.error() == nil && !watch.updates.isEmpty)
+        #expect(try rig.open().error() == nil)
     }
 
     @Test func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
