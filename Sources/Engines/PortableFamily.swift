@@ -122,6 +122,21 @@ public final class PortableFamily {
         return low > 0 ? low - 1 : nil
     }
 
+    /// The rows from `key` on. Apart from a binary search, it reads only the chunks' headers.
+    package func rowCount(from key: [UInt8]) throws(EngineError) -> UInt64 {
+        let (first, skipped) = try position(key)
+        let word = UnsafeMutableRawBufferPointer.allocate(byteCount: 4, alignment: 4)
+        defer { word.deallocate() }
+        var count = -skipped
+        for file in first..<manifest.files.count {
+            let path = try path(of: file)
+            guard try FilePieces(reading: path, from: UInt64(PortableChunk.magic.count)).read(into: word) == word.count
+            else { throw .corruption(place: path) }
+            count += Int(UInt32(littleEndian: word.load(as: UInt32.self)))
+        }
+        return UInt64(clamping: count)
+    }
+
     public func get(_ key: [UInt8]) throws(EngineError) -> [UInt8]? {
         let place = try position(key)
         guard place.file < manifest.files.count else { return nil }

@@ -87,6 +87,10 @@ import Testing
         RecordWriter(.dumpCSV(isHex: false), shard: 3)
             .append(key: Array("@a;=1".utf8), value: Array("=2+3".utf8), expiry: 9, to: &output)
         #expect(String(decoding: output, as: UTF8.self) == "\\x40a\\x3b=1,\\x3d2+3,3,string,9,escaped\n")
+        output = []
+        RecordWriter(.dumpCSV(isHex: false), shard: 3)
+            .append(key: Array("-5-1".utf8), value: Array("-5.5".utf8), expiry: nil, to: &output)
+        #expect(String(decoding: output, as: UTF8.self) == "\\x2d5-1,-5.5,3,string,,escaped\n")
     }
 
     @Test func standaloneDumpsSelectEachDatabase() {

@@ -10,6 +10,7 @@ import Testing
     @Test func cursorsAndGetsAgreeWithTheEngine() throws {
         try withExport(records: 900, valueBytes: 5000) { view, exported in
             #expect(exported.manifest.files.count > 3)
+            #expect(try [0, 1, 450, 899, 900].map { try exported.rowCount(from: key($0)) } == [900, 899, 450, 1, 0])
             var random = SeededRandom(seed: 7)
             func bound() -> [UInt8] { key(Int(random.next() % 1000)) + (random.next() % 3 == 0 ? [0] : []) }
             for _ in 0..<200 {

@@ -59,7 +59,7 @@ import Testing
                 // These figures depend on the file system and the page size.
                 text = text.replacingOccurrences(
                     of:
-                        #"(?m)^(disk |PAGES |in use |free | *"(diskBytes|reclaimableBytes|pageBytes|free|total)" : ).*$"#,
+                        #"(?m)^(disk |PAGES |in use |free | *"((disk|compacted|reclaimable|page)Bytes|free|total)" : ).*$"#,
                     with: "$1…", options: .regularExpression)
                 let file = folder.appendingPathComponent("\(name).txt")
                 if rewrites { try Data(text.utf8).write(to: file) }

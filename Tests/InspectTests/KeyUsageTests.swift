@@ -98,8 +98,12 @@ import Testing
                 try engine.write(deletes, durability: .synced)
             }
             let after = try storage(after: compact)
-            let predicted = Double(before.files.diskBytes) - Double(try #require(before.reclaimableBytes))
-            #expect(abs(predicted / Double(after.files.diskBytes) - 1) < 0.2, "\(before), \(after)")
+            // Allocated bytes depend on the file system.
+            let tables = after.files.levels?.dropFirst().reduce(0) { $0 + Int($1.bytes) }
+            let actual = try #require(tables ?? after.files.pages.map { $0.total * $0.pageBytes })
+            let predicted = try #require(before.compactedBytes)
+            #expect(abs(Double(predicted) / Double(actual) - 1) < 0.2, "\(before), \(after)")
+            #expect(before.reclaimableBytes == before.files.diskBytes - min(before.files.diskBytes, predicted))
             #expect((after.files.levels ?? []).allSatisfy { $0.tombstones == 0 })
             #expect(after.files.pages?.total ?? after.files.levels?.reduce(0) { $0 + Int($1.entries) } ?? 0 > 100)
         }
@@ -109,7 +113,7 @@ import Testing
         throws
     {
         try withScratchDirectory { root in
-            let engine = try #require(try kind.open("\(root)/engine") as? any InspectableEngine & CompactableEngine)
+            let engine = try #require(try kind.open(root) as? any InspectableEngine & CompactableEngine)
             var (puts, deletes) = (WriteBatch(), WriteBatch())
             for number: UInt8 in 1...100 {
                 puts.put(FamilyID(1), key: [number], value: NodeFixture.value(Int(number), 20_000))
@@ -120,7 +124,7 @@ import Testing
             try engine.rewrite(CompactionProgress())
             try engine.write(deletes, durability: .synced)
             try engine.close()
-            let files = try #require(try kind.open("\(root)/engine", readOnly: true) as? any InspectableEngine).files()
+            let files = try #require(try kind.open(root, readOnly: true) as? any InspectableEngine).files()
             if let levels = files.levels {
                 #expect(levels.map(\.tombstones) == [3, 0] && levels.map(\.entries) == [3, 100])
             } else {

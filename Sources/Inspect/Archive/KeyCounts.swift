@@ -4,14 +4,11 @@ internal import FlotillaSharding
 internal import Keyspace
 
 extension FamilyManifest {
-    /// The user keys in a shard's portable chunks. The manifest counts rows, so only the other rows are read.
+    /// The user keys in a shard's portable chunks. They are its last rows.
     func userKeyCount(in directory: String) throws(EngineError) -> UInt64 {
         guard lastKey?.first == KeyRows.user else { return 0 }
         guard firstKey?.first != KeyRows.user else { return keys }
-        let cursor = try PortableFamily(self, in: directory).cursor(lower: [], upper: [KeyRows.user], reverse: false)
-        var count = keys
-        while count > 0, try cursor.next({ _, _ in }) != nil { count -= 1 }
-        return count
+        return try PortableFamily(self, in: directory).rowCount(from: [KeyRows.user])
     }
 }
 

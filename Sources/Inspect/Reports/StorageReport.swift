@@ -4,7 +4,8 @@ internal import Keyspace
 /// The engine's files in a node's directory.
 package struct StorageReport: Encodable, Sendable {
     package let files: EngineFiles
-    /// An estimate of the disk space that `group compact` would free. It is `nil` if no rows were read.
+    /// Estimates of the size after `group compact`, and of the space that it frees. `nil` if no rows were read.
+    package private(set) var compactedBytes: UInt64?
     package private(set) var reclaimableBytes: UInt64?
 
     /// Returns `nil` for an archive.
@@ -23,6 +24,7 @@ package struct StorageReport: Encodable, Sendable {
                 return true
             }
         }
-        reclaimableBytes = UInt64(max(0, Double(files.diskBytes) - compacted))
+        compactedBytes = UInt64(compacted)
+        reclaimableBytes = files.diskBytes - min(files.diskBytes, UInt64(compacted))
     }
 }

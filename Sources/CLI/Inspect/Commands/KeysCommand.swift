@@ -63,7 +63,7 @@ public struct KeysCommand: ReadingCommand {
                     if let count = record.elementCount { buffer += ",\"elements\":\(count)".utf8 }
                 }
                 if let milliseconds, let end = record.end {
-                    buffer += ",\"endMs\":\(end),\"ttlMs\":\(milliseconds)".utf8
+                    buffer += ",\"endMs\":\(end),\"remainingMilliseconds\":\(milliseconds)".utf8
                 }
                 buffer += "}".utf8
             } else {

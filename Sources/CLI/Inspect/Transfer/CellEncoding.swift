@@ -34,7 +34,7 @@ package enum CellEncoding: Sendable {
             if !isLetter || Self.convertible.contains(bytes.prefix(3).map { $0 | 0x20 }) {
                 output.append(Self.apostrophe)
             }
-        } else if Self.isSpecialAtStart(first) {
+        } else if Self.isSpecialAtStart(first), !Self.isNegativeNumber(bytes) {
             Self.escape(rest.removeFirst(), to: &output)
         }
         for byte in UnsafeRawBufferPointer(rebasing: rest) {
@@ -55,6 +55,10 @@ package enum CellEncoding: Sendable {
         case "=", "+", "-", "@", " ", "'": true
         default: false
         }
+    }
+
+    private static func isNegativeNumber(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes.first == UInt8(ascii: "-") && bytes.dropFirst().allSatisfy { "0123456789.".utf8.contains($0) }
     }
 
     @inline(__always)
