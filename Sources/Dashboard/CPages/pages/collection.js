@@ -23,7 +23,7 @@ const layouts = {
 
 // One line with the first items of a collection in the key list.
 export function collectionPreview({ collection, value, truncated }, write) {
-  if (truncated) return "…";
+  if (truncated) return "(too large for a preview)";
   const written = (cell) => write(typeof cell === "string" ? new TextEncoder().encode(cell) : fromBase64(cell.base64));
   const items = JSON.parse(value);
   const parts = collection.type === "stream"

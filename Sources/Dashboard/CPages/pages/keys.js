@@ -5,13 +5,14 @@ import { get } from "./api.js";
 import { asHex, asText, bytesOf, parseHex, toBase64 } from "./bytestext.js";
 import { bytesCell } from "./bytescell.js";
 import { Collection, collectionPreview } from "./collection.js";
-import { bytes, exact, ms, plural } from "./format.js";
+import { bytes, duration, exact, plural } from "./format.js";
 import { change, route } from "./route.js";
 
 const ways = [["text", "text"], ["hex", "hex"]];
 const types = [["", "all"], ["string", "string"], ["hash", "hash"], ["list", "list"], ["set", "set"], ["zset", "sorted set"], ["stream", "stream"]];
 // A filtered request examines a limited number of keys, so filling one page may take several.
 const requestsPerPage = 20;
+const databaseHint = "Standalone Redis keys begin with their database, as in {db0}user:1.";
 
 function sizeOf({ collection, bytes: length, truncated }) {
   if (collection) return `${collection.type}, ${plural(collection.elements, "element")}`;
@@ -19,7 +20,7 @@ function sizeOf({ collection, bytes: length, truncated }) {
 }
 
 function scanSummary({ pairs, more, examined }, number) {
-  if (pairs.length === 0 && !more) return number > 1 ? "No more keys." : "No keys.";
+  if (pairs.length === 0 && !more) return number > 1 ? "No more keys." : `No keys. ${databaseHint}`;
   const rest = !more ? "the last page" : examined ? `${plural(examined, "key")} examined; Next continues the search` : "there are more";
   return `${plural(pairs.length, "key")} on page ${number}; ${rest}`;
 }
@@ -110,12 +111,12 @@ export class Keys {
     show(this.value, Boolean(answer?.found && !answer.collection));
     if (!answer) return;
     const where = `shard ${answer.shardId}, group ${answer.groupId}`;
-    const ends = Number.isFinite(answer.remainingMs) ? `; expires in ${ms(answer.remainingMs)}` : "";
+    const ends = Number.isFinite(answer.remainingMs) ? `; expires in ${duration(answer.remainingMs)}` : "";
     const version = answer.version > 0 ? `; version ${answer.version}` : "";
     const name = this.key.value ? "" : `${asText(bytesOf(answer, "key") ?? new Uint8Array()).slice(0, 80)}: `;
     text(this.found, answer.found
       ? `✓ ${name}${sizeOf(answer)}${ends}${version}; ${where}`
-      : `${name}Not found; it would be in ${where}`);
+      : `${name}Not found; it would be in ${where}. ${databaseHint}`);
     attr(this.found, "title", answer.collection ? null : exact(answer.bytes, " bytes"));
     if (!this.value.hidden) text(this.value, this.#written(bytesOf(answer, "value") ?? new Uint8Array()));
   }
