@@ -17,6 +17,20 @@ package enum InspectFiles {
         guard access(existing, W_OK) == 0 else { throw ioError("creating \(path)") }
     }
 
+    /// Keeps the previous report if the disk is full. Links and devices are written directly.
+    package static func writeReport(_ text: String, to path: String) throws(EngineError) {
+        var status = stat()
+        let exists = lstat(path, &status) == 0
+        let temporary = "\(path).\(getpid())"
+        guard !exists || status.st_mode & S_IFMT == S_IFREG, (try? checkWritable(temporary)) != nil else {
+            return try writeFile(path, Array(text.utf8))
+        }
+        defer { _ = unlinkFile(temporary) }
+        try writeFile(temporary, Array(text.utf8))
+        if exists { chmod(temporary, status.st_mode & 0o777) }
+        try move(temporary, to: path)
+    }
+
     /// The path without links, as far as it exists.
     private static func resolved(_ path: String) -> String {
         var url = URL(fileURLWithPath: path).standardizedFileURL

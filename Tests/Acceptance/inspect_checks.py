@@ -61,7 +61,7 @@ def check_filters(cluster, path):
 
 
 def check_page(cluster, path):
-    require("is inside" in cluster.cli("snapshot", "inspect", path, "--html", f"{path}/SEAL")[2], "the store is read-only")
+    require("is inside" in cluster.cli("snapshot", "inspect", path, "--html", f"{path}/SEAL")[2], "not refused")
     cluster.run("snapshot", "inspect", path, "--separators=:", "--html", f"{cluster.path}/report.html")
     with pages()[0].Browser() as browser:
         browser.navigate(f"file://{cluster.path}/report.html")
@@ -90,5 +90,6 @@ def inspector_counts_keys_and_includes_elements(engine):
         growth = cluster.json("snapshot", "usage", backup, "--since", empty, "--sort=keys")["children"][0]
         equal((growth["prefix"], growth["growth"]["keys"]), ("user:", 200))
         convert = ["--from", cluster.group(100)[0].directory, "--to", f"{cluster.path}/converted", "--engine=lmdb"]
-        for output in (restore(backup, restored.path, restored, "lmdb")[1], cluster.run("snapshot", "convert", *convert)):
+        converted = cluster.run("snapshot", "convert", *convert)
+        for output in (restore(backup, restored.path, restored, "lmdb")[1], converted):
             equal(re.findall(r"(\d+) keys", str(output)), [str(KEYS)])

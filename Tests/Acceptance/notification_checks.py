@@ -46,7 +46,7 @@ def enable(ports, flags):
     with Line(ports[0]) as line:
         equal(line.ask("CONFIG", "SET", SETTING, flags), b"+OK")
     # CONFIG SET does not wait for a slow node.
-    wait_for("every node to have the setting", lambda: all(setting(port) == array(SETTING, flags) for port in ports), 60)
+    wait_for("the setting everywhere", lambda: all(setting(port) == array(SETTING, flags) for port in ports), 60)
 
 
 def subscribe(port, pattern="__key*__:*"):

@@ -40,6 +40,7 @@ OFFLINE_COMMANDS = [
     "snapshot inspect {dir}/backup", "snapshot inspect {db}", "snapshot verify {db}", "snapshot keys {dir}/backup",
     "snapshot scan {dir}/backup", "snapshot get {dir}/backup k", "snapshot log {db}", "snapshot histogram {db}",
     "snapshot diff {dir}/snapshot {db}", "snapshot save --from {db} --out {dir}/offline",
+    "snapshot usage {db} --since {dir}/snapshot", "snapshot keys {db} --size --ttl",
 ]
 STDIN = {
     "kv batch": b"get k\nget absent\nappend b x\ncas k wrong y\nnonsense\n",
@@ -49,7 +50,7 @@ DASHBOARD_ROUTES = [
     "GET /", "GET /healthz", "GET /api/dashboard", "GET /api/topology", "GET /api/metrics", "GET /api/stream",
     "GET /api/history?window=60", "GET /api/moves", "GET /api/events?limit=100", "GET /api/plan?leave=101",
     "GET /api/shards/0/content", "GET /api/keys/get?key=k", "GET /api/keys/get?keyBase64=aw%3D%3D",
-    "GET /api/keys/scan?prefix=key&limit=2&after=key1",
+    "GET /api/keys/scan?prefix=key&limit=2&after=key1", "GET /api/session",
 ]
 NODE_ROUTES = ["GET /metrics", "GET /healthz", "GET /readyz"]
 ERAFT_PROGRAMS = ["shardctrlerserver", "shardctrlerclient", "shardkvserver", "shardkvclient", "dashboard-server"]

@@ -68,7 +68,9 @@ private func result(_ cell: Cell, _ subject: SubjectName, milliseconds: [UInt64]
             ])
         #expect(TableOutput.render(report).hasPrefix("RESULT"))
         for text in [TableOutput.render(report), HTMLReport(report).text] {
-            for part in ["2.00 × lmdb", "75 % below rocksdb", "100,000 ±10 %"] { #expect(text.contains(part)) }
+            for part in ["2.00 × lmdb", "75 % below rocksdb", "100,000", "(90,909–111,111)"] {
+                #expect(text.contains(part))
+            }
         }
     }
 }

@@ -82,6 +82,12 @@ public enum NodeFixture {
         try node.close()
     }
 
+    public static func makeGroupWithUnappliedEntry(_ path: String) throws {
+        let node = try Node(path, .lmdb, role: "group", gid: gid, machine: GroupMachine())
+        try node.logWithoutApplying(put("late", []))
+        try node.close()
+    }
+
     /// A controller with groups 7 and 9 and a shard on the move.
     public static func makeController(_ path: String, _ kind: EngineKind) throws {
         let node = try Node(path, kind, role: "controller", gid: 0, machine: ControllerMachine())
@@ -199,6 +205,13 @@ private final class Node<Machine: StateMachine> {
     func apply(_ payloads: [[UInt8]]) throws {
         try write { request in
             for payload in payloads { append(.command, payload, to: &request) }
+        }
+    }
+
+    func logWithoutApplying(_ payload: [UInt8]) throws {
+        try write { request in
+            append(.command, payload, to: &request)
+            request.commands = []
         }
     }
 

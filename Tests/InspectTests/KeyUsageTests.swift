@@ -1,5 +1,6 @@
 import Bytes
 import Engines
+import FlotillaDataModel
 import FlotillaEngineFaults
 import FlotillaInspect
 import FlotillaInspectCommands
@@ -130,6 +131,44 @@ import Testing
             } else {
                 #expect((40_000...400_000).contains(try #require(files.pages).freeBytes))
             }
+        }
+    }
+
+    @Test func deletedElementsAreNotUserData() throws {
+        try Stores.with(.lmdb) { stores in
+            func counts() throws -> [Int] {
+                let store = try InspectedStore(stores.node)
+                var rows = 0
+                try store.scanDataRows(ReadProgress()) { _, _, _ in
+                    rows += 1
+                    return true
+                }
+                let summary = try #require(try StoreReport.read(store).summary)
+                return [rows, summary.bytes, summary.deletedBytes]
+            }
+            let before = try counts()
+            let family = try InspectedStore(stores.node).userShards()[0].family.family
+            var batch = WriteBatch()
+            for id: UInt64 in 1...3 {
+                let prefix = [KeyRows.element] + bigEndianBytes(id)
+                batch.put(family, key: prefix + [1], value: [])
+                if id != 2 { batch.put(family, key: [KeyRows.garbage] + prefix, value: prefix) }
+            }
+            batch.put(family, key: KeyRows.userKey([1]), value: [ValueType.set.rawValue] + bigEndianBytes(2) + [1])
+            let engine = try EngineKind.lmdb.open("\(stores.node)/engine")
+            try engine.write(batch, durability: .synced)
+            try engine.close()
+            #expect(try counts() == [before[0] + 2, before[1] + 20, 20])
+        }
+    }
+
+    @Test func commandsWarnOfUnappliedEntries() throws {
+        try withScratchDirectory { root in
+            try NodeFixture.makeGroupWithUnappliedEntry("\(root)/replicas/node")
+            for command in ["dump", "keys", "usage", "inspect"] {
+                #expect(try SnapshotProgram.run(command, "\(root)/replicas/node").notes.contains("1 unapplied"))
+            }
+            #expect(try SnapshotProgram.run("inspect", root).notes.contains("\(root)/replicas/node"))
         }
     }
 

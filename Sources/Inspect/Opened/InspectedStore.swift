@@ -187,6 +187,10 @@ struct StorePlace {
             throw .corruption(place: "\(path) is a snapshot or backup that was never finished; make it again")
         } else if names.contains(UnfinishedOutput.name) {
             throw .corruption(place: "\(path) holds output that was never finished; make it again")
+        } else if let replicas = directoryEntries("\(path)/replicas"), !replicas.isEmpty {
+            throw .mismatch(
+                "\(path) is a host's data directory; name one of its replicas: "
+                    + replicas.sorted().map { "\(path)/replicas/\($0)" }.joined(separator: ", "))
         } else {
             throw .mismatch(
                 "\(path) is neither a snapshot or backup (no \(Archive.manifestName)) nor a node's directory "

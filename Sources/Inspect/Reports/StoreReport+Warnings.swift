@@ -1,5 +1,7 @@
 internal import Engines
+internal import FlotillaSharding
 internal import Keyspace
+internal import RaftLog
 
 extension StoreReport {
     /// Below this size, neither skew nor wasted space is worth a warning.
@@ -9,7 +11,7 @@ extension StoreReport {
     var heldShards: Set<ShardID> { Set(groups.flatMap { $0.shards ?? [] }.filter { $0.state != "gone" }.map(\.shard)) }
 
     func findWarnings(in store: InspectedStore) -> [String] {
-        var warnings = store.quarantineWarnings
+        var warnings = store.contentWarnings
         if let count = groups.compactMap(\.shardCount).first, case let held = heldShards.count, held < count {
             warnings.append("only \(held) of the cluster's \(count) shards are included")
         }
@@ -17,12 +19,6 @@ extension StoreReport {
             let frozen = (group.shards ?? []).filter { $0.movesTo != nil }.map { "\($0.shard)" }
             if !frozen.isEmpty {
                 warnings.append("another group may have newer keys of frozen shard \(frozen.joined(separator: ", "))")
-            }
-            let logged = group.log.map { $0.lastIndex - min($0.lastIndex, group.applied.index) }
-            let saved = store.archive?.manifest.groups.first { $0.gid == group.gid }?.notApplied
-            if let count = logged ?? saved.map({ UInt64(clamping: $0) }), count > 0 {
-                warnings.append(
-                    "group \(group.gid) has unapplied log entries (\(count)); their writes are not included")
             }
         }
         if let summary, summary.expired.keys > 0 {
@@ -39,5 +35,22 @@ extension StoreReport {
             warnings.append("most of the disk space holds no live rows; `flotilla group compact` frees it")
         }
         return warnings
+    }
+}
+
+extension InspectedStore {
+    /// The reasons why keys may be missing or outdated. A damaged log does not keep the keys from being read.
+    package var contentWarnings: [String] {
+        quarantineWarnings
+            + groups.compactMap { group in
+                let count =
+                    group.hasLog
+                    ? try? ArchiveMaker.commandsBehind(
+                        group.reader.applied().position.index, in: group.layout, group.view)
+                    : archive?.manifest.groups.first { $0.gid == group.gid }?.notApplied
+                guard let count, count > 0 else { return nil }
+                return "\(path) lacks the writes of \(count) unapplied log entries of \(group.title); "
+                    + "start the node and stop it with SIGTERM to apply them"
+            }
     }
 }

@@ -124,7 +124,7 @@ public enum ArchiveMaker {
     }
 
     /// Acknowledged or not: who knows whether is the group, and not this node alone.
-    private static func commandsBehind(
+    static func commandsBehind(
         _ applied: LogIndex, in layout: GroupLayout, _ view: any ReadView
     ) throws(EngineError) -> UInt64 {
         var (count, next): (UInt64, LogIndex) = (0, applied + 1)

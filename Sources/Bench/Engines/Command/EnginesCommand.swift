@@ -187,7 +187,7 @@ public struct EnginesCommand: ParsableCommand {
         if format == .csv, let table = report.baseline?.table { note(TableOutput.table(table.header, table.rows)) }
         // First: it is there even if nobody takes the table.
         if let html {
-            do throws(EngineError) { try writeFile(html, Array(HTMLReport(report).text.utf8)) } catch {
+            do throws(EngineError) { try InspectFiles.writeReport(HTMLReport(report).text, to: html) } catch {
                 try StandardOutput.write(try format.render(report))
                 note("flotilla: \(error)")
                 throw Exit.failed

@@ -31,12 +31,15 @@ package struct HTMLReport {
         svg text { fill: var(--ink); font: 12px system-ui, sans-serif; } svg .soft { fill: var(--soft); }
         rect { fill: currentColor; } polyline, path { fill: none; stroke: currentColor; } .axis { color: var(--line); }
         polyline { stroke-width: 1.5; }
+        #summary td { white-space: pre; }
         #summary td:nth-child(2) { font-weight: 700; }
         #summary tr > :last-child { text-align: left; white-space: normal; color: var(--soft); }
         """
 
     private var summary: String {
-        let (header, rows) = report.summaryTable
+        let (header, cells) = report.summaryTable
+        // The range goes below its value.
+        let rows = cells.map { $0.map { $0.replacing(" (", with: "\n(") } }
         let table = rows.isEmpty ? "" : HTMLPage.table(header, rows, textColumns: 3)
         return "<section id=\"summary\">\(table)\(Self.paragraph(report.notes))</section>"
     }

@@ -32,7 +32,9 @@ extension Finding {
 
 extension Estimate {
     var spreadText: String { "±\(decimal(spread * 100, 0)) %" }
-    fileprivate var text: String { Numbers.count(value) + (spread > 1e-9 ? " \(spreadText)" : "") }
+    fileprivate var text: String {
+        Numbers.count(value) + (spread > 1e-9 ? " (\(Numbers.count(min))–\(Numbers.count(max)))" : "")
+    }
 }
 
 extension BaselineComparison {

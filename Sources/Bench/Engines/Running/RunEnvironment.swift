@@ -36,7 +36,8 @@ enum RunEnvironment {
     static func caveats(_ plan: BenchPlan, _ results: [CellResult]) -> [String] {
         var notes = [
             plan.rounds > 1
-                ? "± is half the range of the rounds. Engines tie if their ranges overlap or their values are within 2 %."
+                ? "Parentheses show the range of the rounds, and ± half of it. Engines tie if their ranges overlap or "
+                    + "their values are within 2 %."
                 : "One round shows no spread, so a difference may be noise. Raise --rounds."
         ]
         if plan.workloads.contains(where: { $0.dataCopies > 0 }),

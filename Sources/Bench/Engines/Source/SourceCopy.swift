@@ -60,7 +60,8 @@ package struct SourceCopy: Codable, Sendable {
         // An archive's errors name files. An engine's may quote the damaged row's key.
         let isArchive = EngineKind.found(in: path) == nil && !fileExists("\(path)/engine")
         return BenchError(
-            "\(path) is damaged: \(isArchive ? place : "found while reading \(stage)"); \(remedy(forDamaged: path))",
+            "\(InspectedStore.dataPath(path)) is damaged: \(isArchive ? place : "found while reading \(stage)"); "
+                + remedy(forDamaged: path),
             exitCode: error.exitCode.rawValue)
     }
 

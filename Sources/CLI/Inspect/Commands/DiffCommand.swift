@@ -79,7 +79,10 @@ public struct DiffCommand: ReadingCommand {
         }
         let differing = report.shards.filter { !$0.isEqual }
         let equal = report.shards.reduce(0) { $0 + $1.equal }
-        guard !differing.isEmpty else { return text + "equal: \(equal) keys in \(report.shards.count) shards\n" }
+        guard !differing.isEmpty else {
+            return text + "equal: \(equal) keys in \(report.shards.count) shards\n"
+                + (report.isEqual ? "" : "different: only the shard maps\n")
+        }
         let all = differing.reduce(0) { $0 + $1.onlyInA + $1.onlyInB + $1.differs }
         if all > UInt64(listed.count) { text += "and \(all - UInt64(listed.count)) more\n" }
         var table = TableText(header: ["SHARD", "EQUAL", "DIFFERS", "ONLY IN A", "ONLY IN B"], right: [0, 1, 2, 3, 4])

@@ -67,7 +67,8 @@ public struct InspectCommand: ReadingCommand {
             try PrefixUsage.read(
                 PrefixUsage.source(store.userShards(selection), KeyFilter(), worker.progress), levels.options)
         }
-        try writeFile(path, Array(StoreHTML(summary: StoreSummary(report: report, hex: hex), usage: usage).text.utf8))
+        try InspectFiles.writeReport(
+            StoreHTML(summary: StoreSummary(report: report, hex: hex), usage: usage).text, to: path)
         worker.note("wrote \(path); it contains key names")
     }
 }

@@ -43,6 +43,7 @@ public struct KeysCommand: ReadingCommand {
             }
             if let failure { throw failure }
         }
+        if left == options.limit ?? .max { worker.suggestDatabasePrefix(in: store) }
     }
 
     private struct Line {

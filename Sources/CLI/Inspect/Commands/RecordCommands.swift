@@ -60,6 +60,7 @@ public struct ScanCommand: ReadingCommand {
                 return left > 0
             }
         }
+        if left == options.limit ?? .max { worker.suggestDatabasePrefix(in: store) }
     }
 }
 
@@ -131,6 +132,7 @@ public struct GetCommand: ReadingCommand {
         let store = try worker.open(place.path)
         guard let (shard, record) = try store.get(bytes, selection) else {
             worker.note("flotilla: \(place.path) holds no key \(hex.text(bytes))")
+            worker.suggestDatabasePrefix(in: store)
             throw Exit.notFound
         }
         if let collection = try shard.collection(bytes) {

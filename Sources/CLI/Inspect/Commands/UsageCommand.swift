@@ -49,6 +49,7 @@ struct UsageCommand: ReadingCommand {
             PrefixUsage.source(try worker.shards(of: $0, selection), filter, worker.progress)
         }
         let usage = try PrefixUsage.read(sources[0], since: sources.dropFirst().first, options)
+        if usage.usage == .zero { worker.suggestDatabasePrefix(in: stores[0]) }
         try worker.output.write(format.isJSON ? JSONText.pretty(usage) : usage.table(by: options.order, hex).text)
     }
 

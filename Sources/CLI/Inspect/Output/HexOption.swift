@@ -8,8 +8,11 @@ struct HexOption: ParsableArguments {
     /// Bytes for a table.
     func text(_ bytes: some Sequence<UInt8>) -> String { hex ? BytesText.hex(bytes) : BytesText.escaped(bytes) }
 
-    func text(_ bytes: [UInt8], cutAt count: Int) -> String {
-        text(bytes.prefix(count)) + (bytes.count > count ? "…" : "")
+    /// A key or prefix in a report. Printable UTF-8 stays readable.
+    func label(_ bytes: [UInt8], cutAt count: Int = .max) -> String {
+        let shown = Array(bytes.prefix(count))
+        return (hex ? BytesText.hex(shown) : String(decoding: TerminalText.escape(shown), as: UTF8.self))
+            + (bytes.count > count ? "…" : "")
     }
 
     func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout [UInt8]) {

@@ -182,7 +182,7 @@ struct StoreText {
     }
 
     /// A long key is cut in tables; JSON has it whole.
-    private func key(_ key: [UInt8]?) -> String { key.map { hex.text($0, cutAt: 24) } ?? "-" }
+    private func key(_ key: [UInt8]?) -> String { key.map { hex.label($0, cutAt: 24) } ?? "-" }
 
     /// "2026-11-25T04:29:11Z".
     static func time(_ milliseconds: UInt64) -> String {

@@ -18,7 +18,7 @@ extension PrefixUsage {
         func addChildren(of node: PrefixUsage, indent: String) {
             guard !node.children.isEmpty else { return }
             for child in node.children {
-                addRow(indent + hex.text(child.prefix), child)
+                addRow(indent + hex.label(child.prefix), child)
                 addChildren(of: child, indent: indent + "  ")
             }
             let rest = node.remainder

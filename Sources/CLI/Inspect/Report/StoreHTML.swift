@@ -62,7 +62,7 @@ struct StoreHTML {
         return zip(parts, places).enumerated().map { number, tile in
             let (part, place) = tile
             let isRemainder = part.prefix == node.prefix
-            let name = HTMLPage.escape(isRemainder ? PrefixUsage.remainderLabel : summary.hex.text(part.prefix))
+            let name = HTMLPage.escape(isRemainder ? PrefixUsage.remainderLabel : summary.hex.label(part.prefix))
             let own = hue ?? (210 + number * 137) % 360
             let inner = Treemap.Rectangle(
                 x: 3, y: Self.labelHeight, width: place.width - 6, height: place.height - Self.labelHeight - 3)

@@ -38,7 +38,7 @@ struct StoreSummary {
         guard let summary = report.summary, summary.keys > 0 else { return nil }
         let rows = summary.largest.prefix(count).map {
             [
-                hex.text($0.key, cutAt: keyBytes), $0.type, $0.elements.map { "\($0)" } ?? "-", size($0.bytes),
+                hex.label($0.key, cutAt: keyBytes), $0.type, $0.elements.map { "\($0)" } ?? "-", size($0.bytes),
                 "\($0.shard)",
             ]
         }

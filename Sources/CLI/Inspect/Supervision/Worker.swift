@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaCommandSupport
+internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import FoundationEssentials
 internal import Glibc
@@ -99,9 +100,22 @@ final class Worker {
         paths.append(path)
         send(WorkerMessage(source: source))
         let store = try InspectedStore(path, progress)
-        for warning in store.quarantineWarnings { note("flotilla: warning: \(warning)") }
+        for warning in store.contentWarnings { note("flotilla: warning: \(warning)") }
         expect(bytes: store.bytesEstimate)
         return store
+    }
+
+    /// For an empty result: Redis clients do not see the prefix of a standalone database.
+    func suggestDatabasePrefix(in store: InspectedStore) {
+        var database: RedisDatabase?
+        for shard in (try? store.userShards()) ?? [] where database == nil {
+            try? shard.scan(prefix: Array("{db".utf8), progress) { key, _ in
+                database = RedisDatabase.holding(key)
+                return false
+            }
+        }
+        guard let prefix = database.map({ BytesText.escaped($0.prefix) }) else { return }
+        note("flotilla: nothing matches; standalone Redis keys begin with their database, as in '\(prefix)user:1'")
     }
 
     /// The shards of a store that a user asks for; a note if it lacks the one.
