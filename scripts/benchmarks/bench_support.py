@@ -67,8 +67,9 @@ def bench_engines(*flags: str) -> Result:
 
 
 def with_spread(value: float, low: float, high: float) -> str:
-    """A value and half the range of its rounds."""
-    return f"{value:,.{0 if value >= 100 else 1}f}" + (f" ±{(high - low) / 2 / value:.0%}" if high > low else "")
+    """A value and the range of its rounds."""
+    form = ",.0f" if value >= 100 else ".1f"
+    return f"{value:{form}}" + (f" ({low:{form}}–{high:{form}})" if high > low else "")
 
 
 def cpu_seconds(pid: int) -> float:
