@@ -18,15 +18,13 @@ extension Address {
         guard (0...65_535).contains(port), let address = try? SocketAddress(ipAddress: numericHost, port: port) else {
             return
         }
-        let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
         var yes: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
-        let failed: Bool = address.withSockAddr {
-            bind(descriptor, $0, socklen_t($1)) != 0 || listen(descriptor, 1) != 0
-        }
-        guard failed else { return }
+        // It must not listen: a child process that is starting holds a copy of the socket, which would keep the port.
+        guard address.withSockAddr({ bind(descriptor, $0, socklen_t($1)) != 0 }) else { return }
         let reason =
             switch errno {
             case EADDRINUSE: "the port is in use; stop the process that has it, or choose another port"
