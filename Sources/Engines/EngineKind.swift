@@ -87,8 +87,8 @@ public struct EngineStatistics: Sendable, Equatable {
 
 /// Limits shared by every engine, so that replicas on different engines accept the same data.
 public enum EngineLimits {
-    /// LMDB's hard limit is 511 bytes; everyone keeps it.
-    public static let keyBytesMax = 511
+    /// Enough for the longest user key and a row prefix.
+    public static let keyBytesMax = 8_256
     /// Enough for a value of 8 MiB, its record header, and a log entry that carries it.
     public static let valueBytesMax = 64 << 20
 }

@@ -85,7 +85,7 @@ extension EngineConformance {
                         } else {
                             batch.delete(Families.first, key: tooLong)
                         }
-                        try expectRefusal("a key of 512 bytes") {
+                        try expectRefusal("an oversized key") {
                             try engine.write(batch, durability: durability)
                         } matches: {
                             if case .tooLarge(_, EngineLimits.keyBytesMax + 1, EngineLimits.keyBytesMax) = $0 {

@@ -13,6 +13,7 @@
         package func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
             guard let pages = files.pages else { throw .closed }
             return CompactedSize(familyBytes: Double(pages.pageBytes)) { key, value in
+                if key > LMDBLongKeys.nativeBytesMax { return Double(LMDBLongKeys.storedBytes(key: key, value: value)) }
                 let (header, stored) = (Self.pageHeaderBytes, value + RecordCheck.bytes)
                 let node = Self.nodeBytes + key + stored
                 if node <= (pages.pageBytes - header) / 2 { return pages.share(ofCell: node, headerBytes: header) }

@@ -96,14 +96,16 @@
             _ step: Overlay.Step?, _ environment: LMDBEnvironment,
             _ body: (LMDBTransaction) throws(EngineError) -> Void = { _ in }
         ) throws(EngineError) {
-            if step?.needsJournal == true { try makeJournal(environment) }
+            if step?.needsJournal == true { try createHidden(Journal.family, environment) }
             let families = state.withLock { state in
                 state.upcoming = step?.after.map { (environment.lastTransaction, $0) }
                 return state.families
             }
             do throws(EngineError) {
                 try environment.write { (transaction) throws(EngineError) in
-                    if let step { try Self.apply(step, transaction, families) }
+                    try step?.forEach { (kind, family, key, value) throws(EngineError) in
+                        try transaction.apply(kind, family, key, value, in: families)
+                    }
                     try body(transaction)
                 }
             } catch {
@@ -117,14 +119,25 @@
             mark.note(UInt64(environment.lastTransaction))
         }
 
-        /// Closes no handle: whoever needs the journal may be holding that of a dropped family.
-        private func makeJournal(_ environment: LMDBEnvironment) throws(EngineError) {
-            guard state.withLock({ $0.families[Journal.family] == nil }) else { return }
+        /// Unlike `create`, it closes no handle, because the caller may hold that of a dropped family.
+        private func createHidden(_ family: FamilyID, _ environment: LMDBEnvironment) throws(EngineError) {
+            guard state.withLock({ $0.families[family] == nil }) else { return }
             var dbi: MDB_dbi = 0
             try commit(nil, environment) { (transaction) throws(EngineError) in
-                dbi = try transaction.openDatabase(LMDBEnvironment.name(Journal.family), create: true)
+                dbi = try transaction.openDatabase(LMDBEnvironment.name(family), create: true)
             }
-            state.withLock { $0.families[Journal.family] = dbi }
+            state.withLock { $0.families[family] = dbi }
+        }
+
+        /// A file without long keys stays readable by earlier releases.
+        private func prepareLongKeys(of batch: WriteBatch, _ environment: LMDBEnvironment) throws(EngineError) {
+            if batch.operations.contains(where: { $0.keyCount > LMDBLongKeys.nativeBytesMax && $0.kind == .put }) {
+                try createHidden(LMDBLongKeys.family, environment)
+            }
+        }
+
+        private func longKeys(of family: FamilyID, _ transaction: LMDBTransaction) -> LMDBLongKeys? {
+            LMDBLongKeys(of: family, transaction, state.withLock { $0.families })
         }
 
         /// An error of a transaction; after most of them nothing is promised any more.
@@ -140,11 +153,14 @@
 
         public func families() throws(EngineError) -> [FamilyID] {
             _ = try opened()
-            return state.withLock { $0.families.families }.filter { $0 != Journal.family }
+            return state.withLock { $0.families.families }.filter { $0 != Journal.family && $0 != LMDBLongKeys.family }
         }
 
         public func createFamily(_ family: FamilyID) throws(EngineError) {
             guard family != Journal.family else { throw .unsupported("\(family), which is reserved for the journal") }
+            guard family != LMDBLongKeys.family else {
+                throw .unsupported("\(family), which is reserved for long keys")
+            }
             try locked { (environment) throws(EngineError) in try create(family, environment) }
         }
 
@@ -155,7 +171,10 @@
             var dbi: MDB_dbi = 0
             try removeNames(environment, except: family)
             try commit(overlay.flushing(), environment) { (transaction) throws(EngineError) in
-                if let former { try transaction.empty(former.dbi) }
+                if let former {
+                    try transaction.empty(former.dbi)
+                    try longKeys(of: family, transaction)?.reclaim(rows: .max, bytes: .max)
+                }
                 dbi = try transaction.openDatabase(LMDBEnvironment.name(family), create: true)
                 try transaction.unmarkDropped(family)
             }
@@ -176,6 +195,7 @@
             do throws(EngineError) {
                 try commit(nil, environment) { (transaction) throws(EngineError) in
                     for old in idle where try transaction.pages(old.dbi) == 0 {
+                        if try longKeys(of: old.family, transaction)?.isEmpty == false { continue }
                         removed.insert(old.family)
                         try transaction.remove(old.dbi)
                         try transaction.unmarkDropped(old.family)
@@ -220,8 +240,10 @@
                 try commit(nil, environment) { (transaction) throws(EngineError) in
                     for old in dropped {
                         let pages = try transaction.pages(old.dbi)
-                        if pages == 0 { continue }
-                        if pages <= Self.reclaimPagesMax {
+                        if pages == 0 {
+                            guard let rest = longKeys(of: old.family, transaction), try !rest.isEmpty else { continue }
+                            try rest.reclaim(rows: Self.reclaimRowsMax, bytes: Self.reclaimBytesMax)
+                        } else if pages <= Self.reclaimPagesMax {
                             try transaction.empty(old.dbi)
                         } else {
                             try transaction.deleteFirst(old.dbi, rows: Self.reclaimRowsMax, bytes: Self.reclaimBytesMax)
@@ -250,6 +272,7 @@
             try locked { (environment) throws(EngineError) in
                 let families = state.withLock { $0.families }
                 try batch.validate { families[$0] != nil }
+                try prepareLongKeys(of: batch, environment)
                 switch state.withLock({ $0.overlay.course(of: batch, durability) }) {
                 case .write: try settle(batch, environment)
                 case .logAndWait:
@@ -269,20 +292,6 @@
         private func settle(_ batch: WriteBatch, _ environment: LMDBEnvironment) throws(EngineError) {
             try Overlay.sweepingIfThereIsRoom { (sweeps) throws(EngineError) in
                 try commit(overlay.writing(batch, sweeps: sweeps), environment)
-            }
-        }
-
-        private static func apply(
-            _ step: Overlay.Step, _ transaction: LMDBTransaction, _ families: FamilyMap<MDB_dbi>
-        ) throws(EngineError) {
-            try step.forEach { (kind, family, key, value) throws(EngineError) in
-                guard let dbi = families[family] else { return }
-                switch kind {
-                case .put: try transaction.put(dbi, key, value)
-                case .delete: try transaction.delete(dbi, key)
-                case .deleteRange: try transaction.deleteRange(dbi, key, value)
-                case .deleteToEnd: try transaction.deleteRange(dbi, key, nil)
-                }
             }
         }
 
@@ -329,11 +338,13 @@
         /// - Parameter isLast: what lags of other families is written too. With each slice it would cost more pages than the slice.
         func append(_ rows: WriteBatch, to family: FamilyID, isLast: Bool) throws(EngineError) {
             try locked { (environment) throws(EngineError) in
-                guard let dbi = state.withLock({ $0.families[family] }) else { throw .familyMissing(family) }
+                try prepareLongKeys(of: rows, environment)
+                let families = state.withLock { $0.families }
+                guard families[family] != nil else { throw .familyMissing(family) }
                 func put(_ transaction: LMDBTransaction) throws(EngineError) {
                     try rows.forEach { (operation) throws(EngineError) in
                         if case .put(_, let key, let value) = operation {
-                            try transaction.put(dbi, key, value, flags: UInt32(MDB_APPEND))
+                            try transaction.apply(.put, family, key, value, in: families, flags: UInt32(MDB_APPEND))
                         }
                     }
                 }

@@ -27,7 +27,7 @@
     /// The environment. Snapshots hold on to it, so it closes after the last of them.
     final class LMDBEnvironment: @unchecked Sendable {
         let raw: OpaquePointer
-        private let path: String
+        let path: String
         /// Finished read transactions, to be renewed: cheaper than new ones.
         private let idle = Mutex<[UnsafeSendablePointer]>([])
         private static let idleMax = 16
@@ -257,11 +257,7 @@
         }
 
         func put(_ dbi: MDB_dbi, _ key: UnsafeRawBufferPointer, _ value: [UInt8]) throws(EngineError) {
-            var failure: EngineError?
-            value.withUnsafeBytes { value in
-                do throws(EngineError) { try put(dbi, key, value) } catch { failure = error }
-            }
-            if let failure { throw failure }
+            try value.withBytes { (value) throws(EngineError) in try put(dbi, key, value) }
         }
 
         func deleteRange(
@@ -296,24 +292,6 @@
             return statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
         }
 
-        /// Deletes from the front until `rows` or `bytes` are gone.
-        func deleteFirst(_ dbi: MDB_dbi, rows: Int, bytes: Int) throws(EngineError) {
-            var cursor: OpaquePointer?
-            try lmdbCheck(mdb_cursor_open(raw, dbi, &cursor), "\(path): drop")
-            defer { mdb_cursor_close(cursor) }
-            var (rowCount, byteCount) = (0, 0)
-            var key = MDB_val()
-            var value = MDB_val()
-            while rowCount < rows, byteCount < bytes {
-                let code = mdb_cursor_get(cursor, &key, &value, MDB_FIRST)
-                if code == MDB_NOTFOUND { return }
-                try lmdbCheck(code, "\(path): drop")
-                rowCount += 1
-                byteCount += key.mv_size + value.mv_size
-                try lmdbCheck(mdb_cursor_del(cursor, 0), "\(path): drop")
-            }
-        }
-
         /// Removes an emptied database with its name, and closes its handle.
         func remove(_ dbi: MDB_dbi) throws(EngineError) {
             try lmdbCheck(mdb_drop(raw, dbi, 1), "\(path): drop")
@@ -332,10 +310,7 @@
         private func named(
             _ family: FamilyID, _ body: (UnsafeRawBufferPointer) throws(EngineError) -> Void
         ) throws(EngineError) {
-            let name = Array(LMDBEnvironment.name(family).utf8)
-            var failure: EngineError?
-            name.withUnsafeBytes { do throws(EngineError) { try body($0) } catch { failure = error } }
-            if let failure { throw failure }
+            try Array(LMDBEnvironment.name(family).utf8).withBytes(body)
         }
 
         /// Families that were dropped and whose rows or names are still there.

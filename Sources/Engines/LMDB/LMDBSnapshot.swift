@@ -5,7 +5,7 @@
     /// A read transaction with the overlay of batches that are not in the file yet.
     final class LMDBSnapshot: ReadSnapshot, @unchecked Sendable {
         private let environment: LMDBEnvironment
-        fileprivate let transaction: OpaquePointer
+        private let transaction: OpaquePointer
         private let serial: UInt64
         private let families: FamilyMap<MDB_dbi>
         private var overlay: Overlay
@@ -45,21 +45,21 @@
             case .deleted: return nil
             case .absent: break
             }
-            // LMDB refuses a key that it could never hold; such a key is simply absent.
-            guard !key.isEmpty, key.count <= EngineLimits.keyBytesMax else { return nil }
-            var value = MDB_val()
-            let code = key.withUnsafeBytes { bytes in
-                var keyValue = MDB_val(bytes)
-                return mdb_get(transaction, dbi, &keyValue, &value)
+            // LMDB refuses an empty key.
+            guard !key.isEmpty else { return nil }
+            do throws(EngineError) {
+                if key.count <= LMDBLongKeys.nativeBytesMax { return try reader.value(dbi, key).map { Array($0) } }
+                guard let longKeys = longKeys(of: family) else { return nil }
+                return try key.withBytes(longKeys.get).map { Array($0) }
+            } catch {
+                guard case .corruption(let place) = error else { throw error }
+                throw .corruption(place: "\(family): \(place)")
             }
-            if code == MDB_NOTFOUND { return nil }
-            try lmdbCheck(code, "reading \(family)")
-            LMDBPrefetch.willRead(value.buffer)
-            guard let checked = key.withUnsafeBytes({ RecordCheck.open($0, value.buffer) }) else {
-                throw .corruption(place: "\(family): the value of key \(describe(key)) fails its checksum")
-            }
-            return Array(checked)
         }
+
+        fileprivate var reader: LMDBTransaction { LMDBTransaction(raw: transaction, path: environment.path) }
+
+        fileprivate func longKeys(of family: FamilyID) -> LMDBLongKeys? { LMDBLongKeys(of: family, reader, families) }
 
         func cursor(
             _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
@@ -128,18 +128,20 @@
             let dbi = try database(family)
             try lmdbCheck(mdb_stat(transaction, dbi, &statistics), "\(family)")
             let pages = statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
+            let longKeys = longKeys(of: family)
+            // Damage is reported by reads, not by an estimate.
+            let long = (try? longKeys?.totals()) ?? LMDBLongKeys.Totals()
             let inFile = FamilyStatistics(
-                keys: UInt64(statistics.ms_entries), bytes: UInt64(pages) * UInt64(statistics.ms_psize))
+                keys: UInt64(statistics.ms_entries) &+ long.keys,
+                bytes: UInt64(pages) * UInt64(statistics.ms_psize) &+ long.bytes)
             return try overlay.statistics(of: family, inFile: inFile) { key in
-                key.withUnsafeBytes { bytes in
-                    var (key, value) = (MDB_val(bytes), MDB_val())
-                    return mdb_get(transaction, dbi, &key, &value) == MDB_SUCCESS
-                }
+                key.count <= LMDBLongKeys.nativeBytesMax
+                    ? (try? reader.record(dbi, key)) != nil : key.withUnsafeBytes { (try? longKeys?.get($0)) != nil }
             }
         }
     }
 
-    /// Merges the file's order with the overlay's; at equal keys the overlay is newer.
+    /// Merges a family's database, its long keys and the overlay; at equal keys the overlay is newer.
     private final class LMDBCursor: Cursor {
         /// Where the file's cursor stands. Behind a pointer: a scan looks at it for each key.
         private struct Place {
@@ -152,6 +154,7 @@
         private let owner: LMDBSnapshot
         private let cursor: OpaquePointer
         private let place: UnsafeMutablePointer<Place>
+        private let longKeys: LMDBLongKeyCursor?
         private var walk: OverlayWalk
         private let lower: [UInt8]
         private let upper: [UInt8]?
@@ -170,10 +173,12 @@
             self.lower = lower
             self.upper = upper
             self.reverse = reverse
-            var opened: OpaquePointer?
-            try lmdbCheck(mdb_cursor_open(owner.transaction, dbi, &opened), "cursor")
-            guard let opened else { throw .closed }
-            cursor = opened
+            if let trie = owner.longKeys(of: family), try !trie.isEmpty {
+                longKeys = try LMDBLongKeyCursor(trie, from: reverse ? upper : lower, reverse: reverse)
+            } else {
+                longKeys = nil
+            }
+            cursor = try owner.reader.openCursor(dbi)
             place = .allocate(capacity: 1)
             place.initialize(to: Place())
             try seek()
@@ -200,7 +205,7 @@
 
         /// A bound longer than any key was cut for the search; the longest key that begins it lies below it.
         private func isShortOf(_ bound: [UInt8]) -> Bool {
-            place.pointee.isInFile && bound.count > EngineLimits.keyBytesMax
+            place.pointee.isInFile && bound.count > LMDBLongKeys.nativeBytesMax
                 && compareKeys(bound, place.pointee.key.buffer) > 0
         }
 
@@ -209,7 +214,7 @@
                 // LMDB compares with keys of any length here, but would refuse an oversized one.
                 if !from.isEmpty {
                     place.pointee.key = MDB_val(
-                        UnsafeRawBufferPointer(rebasing: bytes.prefix(EngineLimits.keyBytesMax)))
+                        UnsafeRawBufferPointer(rebasing: bytes.prefix(LMDBLongKeys.nativeBytesMax)))
                 }
                 return mdb_cursor_get(cursor, &place.pointee.key, &place.pointee.value, operation)
             }
@@ -242,16 +247,39 @@
         func next<Result>(
             _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) throws(EngineError) -> Result? {
-            if walk.isEmpty { return try nextInFile(body) }
+            if walk.isEmpty, longKeys == nil { return try nextInFile(body) }
             while true {
-                switch walk.turn(place.pointee.isInFile ? place.pointee.key.buffer : nil) {
-                case .file: return try nextInFile(body)
+                let long = longKeysIfNext
+                switch walk.turn(long?.key ?? (place.pointee.isInFile ? place.pointee.key.buffer : nil)) {
+                case .file: return if let long { try next(of: long, body) } else { try nextInFile(body) }
                 case .end: return nil
                 case .overlay(let hidesFile):
-                    if hidesFile { try step(reverse ? MDB_PREV : MDB_NEXT) }
+                    if hidesFile, let long {
+                        try long.advance()
+                    } else if hidesFile {
+                        try step(reverse ? MDB_PREV : MDB_NEXT)
+                    }
                     if let shown = walk.take(body) { return shown }
                 }
             }
+        }
+
+        @inline(__always)
+        private var longKeysIfNext: LMDBLongKeyCursor? {
+            guard let key = longKeys?.key else { return nil }
+            return !place.pointee.isInFile || (compareKeys(key, place.pointee.key.buffer) > 0) == reverse
+                ? longKeys : nil
+        }
+
+        private func next<Result>(
+            of long: LMDBLongKeyCursor, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
+        ) throws(EngineError) -> Result? {
+            guard let key = long.key, !walk.isOver(key) else { return nil }
+            let value = contents == .pairs ? try long.value() : .noValue
+            valueBytesRead += value.count
+            let result = body(key, value)
+            try long.advance()
+            return result
         }
 
         @inline(__always)

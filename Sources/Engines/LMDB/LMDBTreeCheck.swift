@@ -85,12 +85,13 @@
         private mutating func checkDatabases() throws(EngineError) {
             try check(Tree(file.meta, at: Self.freeTreeOffset + Tree.bytes), of: .databases, named: "the main database")
             let journal: String = LMDBEnvironment.name(Journal.family)
+            let longKeys = LMDBEnvironment.name(LMDBLongKeys.family)
             for (name, tree) in databases.sorted(by: { ($0.name.count, $0.name) < ($1.name.count, $1.name) }) {
                 // Names have no checksum, and nothing else would notice a missing journal.
                 let isFamily: Bool =
                     name.count < journal.count
                     && UInt64(name.dropFirst()).map { LMDBEnvironment.name(FamilyID($0)) } == name
-                guard isFamily || name == journal || name == LMDBTransaction.droppedName else {
+                guard isFamily || [journal, longKeys, LMDBTransaction.droppedName].contains(name) else {
                     throw file.damage("unexpected database name \(name.debugDescription)")
                 }
                 try check(tree, of: .rows, named: "database \(name)")

@@ -18,7 +18,7 @@
         private static let recordBytesMax = 16
         /// Beyond this the room is given back after use.
         private static let keptBytesMax = 4 << 20
-        /// Above every key: keys have at most 511 bytes.
+        /// Above every key.
         private static let end = [UInt8](repeating: 0xff, count: EngineLimits.keyBytesMax + 1)
 
         private var room = UnsafeMutableRawBufferPointer.allocate(byteCount: 16 << 10, alignment: 8)
