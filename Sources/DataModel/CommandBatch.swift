@@ -9,7 +9,7 @@ public struct CommandBatch: Sendable, Equatable {
     /// The limits of a batch with more than one transaction.
     public static let countMax: Int = 1_024
     public static let payloadBytesMax: Int = 1 << 20
-    public static let commandsMax: Int = Limits.transactionStepsMax
+    public static let commandsMax: Int = Limits.smallTransactionStepsMax
 
     public let first: Transaction
     public private(set) var rest: [Transaction]
@@ -52,7 +52,7 @@ public struct CommandBatch: Sendable, Equatable {
     public init(from reader: inout ByteReader) throws(CodingError) {
         let restCount: Int = try reader.count()
         guard restCount < Self.countMax else { throw CodingError("command batch") }
-        self.init(try Transaction(from: &reader, stepsMax: Self.commandsMax))
+        self.init(try Transaction(from: &reader, stepsMax: Limits.transactionStepsMax))
         guard restCount > 0 else { return }
         rest.reserveCapacity(restCount)
         var stepsLeft: Int = Self.commandsMax - first.commands.count

@@ -34,7 +34,12 @@ extension Transaction {
         if collectsEvents { rows.events = [] }
         if isLogged || traits.contains(.prefix) { _ = try rows.now() }
         var results: [CommandResult] = []
-        let succeeded: Bool = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
+        let succeeded: Bool
+        do {
+            succeeded = try guardsHold(on: &rows) && run(on: &rows, into: &results, limitsResults: isBuffered)
+        } catch let refusal as CommandRefusal where results.count < commands.count {
+            throw refusal.withRemedy(for: commands[results.count], isAlone: commands.count == 1)
+        }
         if rows.revivesKey { throw CommandRefusal.scriptConflict }
         let changed: [(key: [UInt8], value: [UInt8]?)] = succeeded && isLogged ? try rows.finishElements() : []
         return Execution(
@@ -63,9 +68,9 @@ extension Transaction {
                 if isStrict || form != .transaction { throw CommandRefusal(message: type.nativeError) }
                 skipped = command.traits.contains(.guardsNext) ? 1 : command.skipsOnFailure
             }
-            results.append(result)
             if limitsResults { resultBytes += result.payloadBytes }
             try rows.budget.checkRecords(resultBytes: resultBytes)
+            results.append(result)
             if isAllOrNothing, !result.succeeded, !command.traits.contains(.neverAborts) { return false }
         }
         return true

@@ -100,6 +100,7 @@ public final class Transaction: Sendable {
 
     /// Refuses a command or option that is newer than the cluster.
     public func versionError(at active: ClusterVersion) -> KvError? {
+        if let error = sizeError(at: active) { return error }
         guard traits.contains(.typed) || !guards.isEmpty else { return nil }
         let hasAbsence = guards.contains { $0.absentSince > 0 }
         var newest = hasAbsence ? ("absent_since", ClusterFeature.absenceGuards.version) : ("", active)
@@ -109,6 +110,34 @@ public final class Transaction: Sendable {
         return newest.1 > active ? .needsFinalize(newest.0, version: newest.1, active: active) : nil
     }
 
+    /// Refuses a key length or a number of steps that needs a newer cluster version.
+    package func sizeError(at active: ClusterVersion) -> KvError? {
+        guard payloadBytes > Limits.shortKeyBytesMax else { return nil }
+        if !active.supports(.longKeys), hasLongKey { return .needsFinalize(.longKeys, active: active) }
+        if !active.supports(.bulkCommands), isBulk { return .needsFinalize(.bulkCommands, active: active) }
+        return nil
+    }
+
+    private var hasLongKey: Bool {
+        let limit = Limits.shortKeyBytesMax
+        func isLong(_ command: any KeyCommand) -> Bool {
+            if command.traits.contains(.prefix),
+                case .deleteRange(let start, let end, _)? = (command as? KeyStep)?.action,
+                max(start.count, end.count) > limit + 1
+            {
+                return true
+            }
+            return command.key.count > limit || command.accesses?.contains { $0.key.count > limit } == true
+        }
+        return commands.contains(where: isLong)
+            || traits.contains(.scriptEffects) && flattenedCommands.contains(where: isLong)
+    }
+
+    private var isBulk: Bool {
+        let limit = Limits.smallTransactionStepsMax
+        return commands.count + guards.count > limit || commands.contains { $0.accesses?.count ?? 0 > limit }
+    }
+
     /// Describes a violated limit. For the commands that `KvTransaction` can express, it agrees with `KvTransaction.flaw`.
     public var validationError: String? {
         if commands.count == 1, guards.isEmpty, traits.contains(.returnsRecord) { return Self.keyError(key) }
@@ -116,10 +145,10 @@ public final class Transaction: Sendable {
         guard !commands.isEmpty else { return "the transaction has no steps" }
         guard commands.count + guards.count <= Limits.transactionStepsMax else {
             return
-                "the transaction has \(commands.count + guards.count) steps; the limit is \(Limits.transactionStepsMax)"
+                "the transaction has \(commands.count + guards.count) steps; the limit is \(Limits.transactionStepsMax); split it"
         }
         guard payloadBytes <= Limits.transactionPayloadMax else {
-            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax)"
+            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax); split it"
         }
         if traits.contains(.prefix), commands.count(where: { $0.traits.contains(.prefix) }) > Limits.transactionListsMax
         {

@@ -46,6 +46,9 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case watch
     /// The shard map has Redis's `notify-keyspace-events`.
     case keyspaceNotifications
+    case longKeys
+    /// Larger transactions, and removals that are charged only for the memory that they keep.
+    case bulkCommands
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -53,7 +56,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .commandBatches, .followerReads, .absenceGuards, .collections, .scripts, .timeBounds, .authentication,
             .consistencyChecks, .quorumConfirmation, .uniqueKeyVersions, .shardResets, .keySamples:
             .v3
-        case .groupScans, .movePriority, .managedHosts, .watch: .v4
+        case .groupScans, .movePriority, .managedHosts, .watch, .longKeys, .bulkCommands: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
         }
@@ -87,6 +90,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .managedHosts: "a managed host"
         case .watch: "a watch"
         case .keyspaceNotifications: NotificationFlags.settingName
+        case .longKeys: "a key of more than \(Limits.shortKeyBytesMax) bytes"
+        case .bulkCommands: "a transaction of more than \(Limits.smallTransactionStepsMax) steps or keys"
         }
     }
 }

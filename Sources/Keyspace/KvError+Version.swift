@@ -9,6 +9,10 @@ extension KvError {
         .busy,
         "the group has not activated the controller's cluster version yet; retry, and start any member that is down")
 
+    package static func needsFinalize(_ feature: ClusterFeature, active: ClusterVersion) -> KvError {
+        needsFinalize(feature.name, version: feature.version, active: active)
+    }
+
     /// Refuses a feature that is newer than the cluster.
     package static func needsFinalize(_ feature: String, version: ClusterVersion, active: ClusterVersion) -> KvError {
         KvError(

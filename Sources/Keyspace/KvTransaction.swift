@@ -33,10 +33,10 @@ extension KvTransaction {
         guard let first = steps.first else { return "the transaction has no steps" }
         guard steps.count + guards.count <= Limits.transactionStepsMax else {
             return
-                "the transaction has \(steps.count + guards.count) steps; the limit is \(Limits.transactionStepsMax)"
+                "the transaction has \(steps.count + guards.count) steps; the limit is \(Limits.transactionStepsMax); split it"
         }
         guard payloadBytes <= Limits.transactionPayloadMax else {
-            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax)"
+            return "the transaction has \(payloadBytes) bytes; the limit is \(Limits.transactionPayloadMax); split it"
         }
         if steps.count == 1, guards.isEmpty {
             switch first.action {

@@ -1,13 +1,17 @@
 /// The limits of keys and values, equal on every engine.
 public enum Limits {
-    /// An LMDB key has at most 511 bytes; 31 of them are kept for prefixes of ours.
-    public static let keyBytesMax = 480
+    /// 8 KiB, and the prefix of a standalone Redis database.
+    public static let keyBytesMax = 8_200
+    /// A longer key needs `ClusterFeature.longKeys`.
+    package static let shortKeyBytesMax: Int = 480
     /// Above this a put is refused, so that one value can't fill a log, a message or a batch.
     public static let valueBytesMax = 8 << 20
     /// Of one request: a compare-and-set of the largest value with the largest value, and room for what goes with it.
     public static let requestBytesMax = 2 * valueBytesMax + (1 << 20)
     /// Steps of one transaction.
-    public static let transactionStepsMax = 16_384
+    public static let transactionStepsMax = 131_072
+    /// More steps, or more keys in one command, need `ClusterFeature.bulkCommands`.
+    package static let smallTransactionStepsMax: Int = 16_384
     /// Keys and values in one transaction, as it is sent.
     public static let transactionPayloadMax = 2 * valueBytesMax + (1 << 19)
     /// What a transaction that writes may answer: it is held until its batch is on the disk.

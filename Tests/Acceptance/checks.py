@@ -532,7 +532,7 @@ def bad_input_gets_one_line_a_code_and_no_change(engine):
             require(got == code, f"{arguments[:3]}: exit {got}, expected {code}: {err[:200]}")
             require(any(word in line for line in lines), f"{arguments[:3]}: {word!r} is not in {err[:200]!r}")
         expect(1, "empty", "kv", "put", "", "v")
-        expect(1, "481 bytes", "kv", "put", "k" * 481, "v")
+        expect(1, "8201 bytes", "kv", "put", "k" * 8201, "v")
         expect(1, "8388609 bytes", "kv", "put", "k", "-", stdin=b"x" * (8 * 1024 * 1024 + 1))
         expect(2, "no group 999", "controller", "move", "1", "999")
         expect(2, "no group 999", "controller", "leave", "999")
@@ -545,7 +545,7 @@ def bad_input_gets_one_line_a_code_and_no_change(engine):
         expect(64, "--bogus", "kv", "get", "k", "--bogus")
         require(cluster.query() == before, "the map has changed")
         # The limits themselves are allowed.
-        cluster.run("kv", "put", "k" * 480, "v")
+        cluster.run("kv", "put", "k" * 8200, "v")
         cluster.run("kv", "put", "big", "-", stdin=b"x" * (8 * 1024 * 1024))
         require(len(cluster.run("kv", "get", "big")) == 8 * 1024 * 1024 + 1, "an 8 MiB value differs")
         code, _, err = cluster.cli("kv", "get", "k", "--endpoints", f"127.0.0.1:{free_ports(1)[0]}", "--timeout", "1")

@@ -40,6 +40,11 @@ REDIS_WRITES = [
         "XREADGROUP GROUP g c COUNT 2 STREAMS typed:jobs >", "XACK typed:jobs g 1")),
     ["EVAL", "return redis.call('hset', KEYS[1], 'by', 'script')", "1", "typed:scripted"],
 ]
+VERSION_4_WRITES = [
+    ["SET", "long:" + "k" * 600, "two segments"], ["SET", "long:" + "k" * 1_200, "three segments"],
+    ["GEOADD", "typed:geo", "-9.14", "38.72", "Lisbon"],
+    ["ZADD", "typed:ranked", *(str(number // 2) for number in range(600))],
+]
 _reserved: set[int] = set()
 
 
@@ -100,7 +105,8 @@ def populate(cluster: Cluster) -> None:
             "user", "add", "kim", "--role", "shop", "--new-password-file", "/dev/stdin", stdin=PASSWORD.encode())
         cluster.run("auth", "enable")
         with Line(cluster.group(100)[0].resp_port, tls=cluster.tls_context()) as line:
-            replies = line.pipeline(*REDIS_WRITES)
+            is_version_4 = cluster.json("upgrade", "status")["activeVersion"] >= 4
+            replies = line.pipeline(*REDIS_WRITES, *(VERSION_4_WRITES if is_version_4 else []))
         require(all(reply[:1] != b"-" for reply in replies), f"a Redis command failed: {replies}")
     cluster.run("kv", "delete", "key0")
     cluster.run("kv", "append", "key1", " appended")

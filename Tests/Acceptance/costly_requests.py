@@ -155,10 +155,37 @@ def long_script(leader, _):
         equal(line.ask("EVAL", "for i = 1, 50000 do redis.call('set', 'k' .. i, i, 'ex', 900) end return 1", 0), b":1")
 
 
+def element(number):
+    return b"%-1024d" % number
+
+
+def bulk_list(_, follower):
+    with connect(follower) as line:
+        for start in range(0, 70_000, 1_000):
+            line.ask("RPUSH", "queue", *map(element, range(start, start + 1_000)))
+        require(line.ask("LRANGE", "queue", 0, 9_999)[1:] == tuple(b"$" + element(n) for n in range(10_000)), "LRANGE")
+        equal(line.ask("LREM", "queue", 0, element(35_000)), b":1")
+        equal([line.ask("LINDEX", "queue", 35_000), line.ask("DEL", "queue")], [b"$" + element(35_001), b":1"])
+
+
+def bulk_sorted_set(_, follower):
+    with connect(follower) as line:
+        for start in range(0, 46_000, 1_000):
+            line.ask("ZADD", "late", *(word for n in range(start, start + 1_000) for word in (n, element(n))))
+        equal([line.ask("ZREMRANGEBYSCORE", "late", 0, 44_999), line.ask("ZCARD", "late")], [b":45000", b":1000"])
+
+
+def bulk_arguments(_, follower):
+    with connect(follower) as line:
+        equal(line.ask("SADD", "many", *range(70_000)), b":70000")
+        equal(line.ask("MSET", *(word for n in range(20_000) for word in (f"old{n}", n))), b"+OK")
+    equal(transaction(follower, [("DEL", f"old{n}") for n in range(20_000)]), ("*", *[b":1"] * 20_000))
+
+
 CASES = [
     multi_of_large_scripts, script_on_expiring_keys, read_only_scripts_on_a_busy_key, abandoned_reads,
     reads_through_a_follower, script_on_similar_strings, large_replies, large_write, large_transaction, long_script,
-    large_copy,
+    large_copy, bulk_arguments, bulk_sorted_set, bulk_list,
 ]
 
 

@@ -68,7 +68,7 @@ def a_backup_goes_into_a_live_cluster_under_a_prefix(engine):
         # What can't be is refused before the first write.
         before = live.contents()
         for arguments, wanted, sentence in (
-                (into(archive, live, prefix="p" * 476), 1, "would have more than 480 bytes"),
+                (into(archive, live, prefix="p" * 8196), 1, "would have more than 8200 bytes"),
                 (into(archive, live, "--only-prefix", "kye"), 1, 'no key that begins with "kye"'),
                 (into(archive + "x", live), 1, "does not exist"),
                 (into(old.group(100)[0].directory, live), 1, "snapshot save --from"),

@@ -39,6 +39,7 @@ import inspect_checks  # noqa: F401
 import interrupted_checks  # noqa: F401
 import into_checks  # noqa: F401
 import live_backup_checks  # noqa: F401
+import long_key_checks  # noqa: F401
 import loss_checks  # noqa: F401
 import managed_host_checks  # noqa: F401
 import move_checks  # noqa: F401

@@ -73,5 +73,7 @@ def require_version_3_features(cluster):
     cluster.run("user", "remove", "visitor")
     cluster.run("group", "check")
     status = cluster.json("upgrade", "status")
+    code, _, error = cluster.cli("kv", "delete", "k" * 481)
+    require(("480 bytes" in error) == (status["activeVersion"] == 3), f"a long key: exit {code}, {error}")
     inactive = status["inactiveProtections"]
     require(inactive == (VERSION_4_PROTECTIONS if status["activeVersion"] == 3 else []), f"inactive: {inactive}")

@@ -227,16 +227,16 @@ private final class StandIn: KeyDestination {
     @Test func keysThatWouldBeTooLongAreNamedBeforeTheFirstWrite() async throws {
         try await withBackup { _, request in
             var request = request
-            request.prefix = [UInt8](repeating: 0x70, count: 475)
+            request.prefix = [UInt8](repeating: 0x70, count: 8_195)
             let cluster = StandIn()
-            // "key10" to "key59" have 5 bytes, and fit; of 476 they don't.
+            // "key10" to "key59" have 5 bytes, and fit; of 8,196 they don't.
             let summary = try await run(request, cluster)
             #expect(summary.keys == 60)
             request.prefix.append(0x70)
             let refusing = StandIn()
             let error = await failure(of: request, refusing)
             #expect(error?.exitCode == 1 && error?.sentence.hasPrefix("with the prefix 50 of 60 keys") == true)
-            #expect(error?.sentence.contains("give a prefix of at most 475 bytes") == true)
+            #expect(error?.sentence.contains("give a prefix of at most 8195 bytes") == true)
             #expect(refusing.puts == 0 && !FileManager.default.fileExists(atPath: request.progressPath))
         }
     }

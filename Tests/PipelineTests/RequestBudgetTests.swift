@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func aFailedScriptOfATransactionLeavesTheOthersTheirWrites() throws {
-        let failing = "EVAL INCR,b;RPUSH,{b}l,x;GET,{b}\(String(repeating: "k", count: 500)) 1 b"
+        let failing = "EVAL INCR,b;RPUSH,{b}l,x;GET,{b}\(String(repeating: "k", count: 9_000)) 1 b"
         let replies = try client.run("MULTI|INCR b|EVAL INCR,b 1 b|\(failing)|EVAL INCR,b;LLEN,{b}l 1 b|EXEC")
         #expect(replies.last == "1 2 ERR 3 0" && node.scriptRuns == 3)
     }

@@ -38,7 +38,7 @@ import Testing
 
     @Test func aFailureAffectsOnlyItsOwnScript() throws {
         node.fencedShard = 0
-        let failing = "EVAL INCR,a;GET,{a}\(String(repeating: "k", count: 500)) 1 a"
+        let failing = "EVAL INCR,a;GET,{a}\(String(repeating: "k", count: 9_000)) 1 a"
         let replies = try client.run("EVAL INCR,a 1 a|\(failing)|EVAL INCR,b 1 b|EVAL INCR,a 1 a")
         #expect(replies.map { $0.prefix(3) } == ["1", "ERR", "wro", "2"])
     }

@@ -185,6 +185,9 @@ def group_log(version):
                      "zremrangebyrank ranked 1000 4000", f"sadd used kept {members}", f"srem used {members}",
                      "sadd used new"]:
             log.append((20, 17, 0, 0, 0, 1, typed(text)))
+        # A long key, and a sorted set that a removal rebuilds.
+        for text in [f"sadd {'k' * 600} a", "zremrangebyscore ranked 0 7"]:
+            log.append((20, 17, 0, 0, 0, 1, typed(text)))
         # Watch history: trimmed by size and age, with a lapse, during a migration, after a forced command, discarded.
         log += [(41, 0, "used", 400, 600, 1, 0), (41, 1, "{t}", 2_400, 600, 1, 0)]
         log += [(20, 17, 0, 0, 0, 1, typed(text)) for text in ("sadd used watched", "flotilla.flush used")]

@@ -46,13 +46,13 @@ import Testing
 
     @Test func aKeyBeyondTheLimitsIsRefused() throws {
         let bench = try Bench.group()
-        for key in [[], [UInt8](repeating: 1, count: Limits.keyBytesMax + 1)] {
+        for key in [[], [UInt8](repeating: 1, count: Limits.shortKeyBytesMax + 1)] {
             guard case .refused(.invalid) = try bench.run(.write(key: key, .put(value: []), nil)) else {
                 Issue.record("a key of \(key.count) bytes was taken")
                 continue
             }
         }
-        let longest = [UInt8](repeating: 0xff, count: Limits.keyBytesMax)
+        let longest = [UInt8](repeating: 0xff, count: Limits.shortKeyBytesMax)
         #expect(try bench.run(.write(key: longest, .put(value: [1]), nil)) == .key(.put))
         #expect(try bench.reader.get(longest, shardCount: 4).get() == [1])
     }

@@ -325,7 +325,7 @@ private struct CommandSource {
     }
 
     private mutating func key() -> [UInt8] {
-        chance(90) ? [pick([1, 2, 3, 4, 5, 6, 7, 8])] : bytes(pick([0, 1, 480, 481, 511, 512, 5_000]))
+        chance(90) ? [pick([1, 2, 3, 4, 5, 6, 7, 8])] : bytes(pick([0, 1, 480, 481, 512, 8_200, 9_000]))
     }
 
     private mutating func value() -> [UInt8] { bytes(pick([0, 1, 100, 2_000])) }

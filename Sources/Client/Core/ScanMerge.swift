@@ -27,7 +27,7 @@ package struct ScanMerge: Sendable {
     }
 
     /// No stored key is this long, so the rest of a bound has no effect.
-    private static let boundBytesMax: Int = 1_024
+    private static let boundBytesMax: Int = Limits.keyBytesMax + 1
 
     private let mode: Mode
     private let shardCount: Int

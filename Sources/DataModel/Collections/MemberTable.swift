@@ -35,6 +35,12 @@ class MemberTable: Container {
         (insertions, deletions) = (insertions + (inserted ? 1 : 0), deletions + (deleted ? 1 : 0))
     }
 
+    /// Removes all members, before some are written again under a new ID.
+    final func clearForRebuild() {
+        clear()
+        deletions = 0
+    }
+
     /// Only a command that inserts starts maintenance, so a removal needs no more disk space for it.
     override func prepareToSave() throws {
         if insertions > 0, try needsMaintenance() { elements.dueForMaintenance[prefix, default: 0] += insertions }

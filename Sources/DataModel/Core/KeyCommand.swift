@@ -95,6 +95,8 @@ public struct CommandTraits: OptionSet, Sendable {
 /// Refuses a whole transaction during its execution. Nothing is written.
 public struct CommandRefusal: Error, Equatable {
     public let message: String
+    /// The message without its remedy, if a `RequestBudget` was exceeded.
+    var exceededLimit: String?
 
     public init(message: String) { self.message = message }
 
@@ -105,10 +107,6 @@ public struct CommandRefusal: Error, Equatable {
     /// The caller of a read has disconnected, or its deadline has passed.
     public static let abandoned: CommandRefusal = CommandRefusal(
         message: "the request was cancelled or its deadline passed")
-
-    static let tooLarge: CommandRefusal = CommandRefusal(
-        message: "the transaction would read and write more than \(Limits.transactionBytesMax) bytes, or write and "
-            + "return more than \(Limits.transactionAnswersMax) bytes; split it")
 }
 
 extension KeyCondition {

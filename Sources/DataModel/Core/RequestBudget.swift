@@ -13,11 +13,14 @@ public final class RequestBudget {
     package static let interruptionInterval: Int = 256 << 10
     static let rowOverhead: Int = 32
     /// Writes delay the whole group, while a read occupies only one reader thread.
-    private static let loggedWorkMax: Int = 128 << 20
+    private static let loggedWorkMax: Int = 256 << 20
+    private static let loggedWorkMaxBeforeBulk: Int = 128 << 20
     private static let readWorkMax: Int = 1 << 30
     private static let memoryMax: Int = 2 * Limits.transactionBytesMax
 
     private let workMax: Int
+    private let isLogged: Bool
+    let allowsBulk: Bool
     private let chargesMerges: Bool
     let maintainsCollections: Bool
     private var isMaintaining: Bool = false
@@ -37,9 +40,13 @@ public final class RequestBudget {
     init(isLogged: Bool, rules: ClusterVersion = .newest, interruption: Interruption? = nil) {
         chargesMerges = rules.supports(.requestBudgets)
         maintainsCollections = rules.supports(.collectionMaintenance)
-        workMax = isLogged ? Self.loggedWorkMax : Self.readWorkMax
+        (self.isLogged, allowsBulk) = (isLogged, rules.supports(.bulkCommands))
+        workMax = !isLogged ? Self.readWorkMax : allowsBulk ? Self.loggedWorkMax : Self.loggedWorkMaxBeforeBulk
         self.interruption = interruption
     }
+
+    /// Counts of keys bound the size of short keys, so only the rest of a long key is charged.
+    package static func cost(ofKey key: [UInt8]) -> Int { max(0, key.count - Limits.shortKeyBytesMax) }
 
     var cost: Int { recordBytes + work + merged + maintenance }
     var isExceeded: Bool { work > workMax || merged > Self.readWorkMax || memory > Self.memoryMax }
@@ -68,7 +75,7 @@ public final class RequestBudget {
         guard !isMaintaining else { return }
         guard bytes <= limit else {
             throw CommandRefusal(
-                message: "the command would scan more than the limit of \(limit) bytes; use a smaller range")
+                overBudget: "the command would scan more than the limit of \(limit) bytes")
         }
         guard work + merged - interruptedAt >= Self.interruptionInterval else { return }
         interruptedAt = work + merged
@@ -80,12 +87,22 @@ public final class RequestBudget {
         memory += bytes + 2 * Self.rowOverhead
         guard memory > Self.memoryMax else { return }
         throw CommandRefusal(
-            message:
-                "the command would load or write more than the limit of \(Self.memoryMax) bytes; use a smaller range")
+            overBudget: "the command would load or write more than the limit of \(Self.memoryMax) bytes")
+    }
+
+    /// Reverses `charge(memory:)` for a loaded element that a write will share.
+    func release(memory bytes: Int) { if allowsBulk, !isMaintaining { memory -= bytes + 2 * Self.rowOverhead } }
+
+    /// A deleted value leaves memory, so reading it counts as work instead.
+    func release(deletedValue bytes: Int) throws {
+        guard allowsBulk else { return }
+        recordBytes -= min(recordBytes, bytes)
+        try charge(work: bytes)
     }
 
     func checkRecords(resultBytes: Int = 0) throws {
-        guard recordBytes + resultBytes <= Limits.transactionBytesMax, resultBytes <= Limits.transactionAnswersMax
-        else { throw CommandRefusal.tooLarge }
+        guard recordBytes + resultBytes <= Limits.transactionBytesMax,
+            !isLogged || resultBytes <= Limits.transactionAnswersMax
+        else { throw isLogged ? CommandRefusal.tooLarge : .replyTooLarge }
     }
 }

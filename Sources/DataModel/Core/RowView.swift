@@ -228,7 +228,7 @@ public struct RowView {
         guard let row = try source.row(KeyRows.userKey(key)) else {
             return AccessedKey(key: key, record: nil, isStored: false, storedExpiry: nil)
         }
-        budget.recordBytes += row.count
+        budget.recordBytes += row.count + RequestBudget.cost(ofKey: key)
         let expiry: UInt64? = KeyRows.end(ofRecord: row)
         var isLive: Bool = true
         if let expiry {

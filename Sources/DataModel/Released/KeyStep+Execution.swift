@@ -21,6 +21,7 @@ extension KeyStep {
         case .delete(let condition):
             guard let record = try rows.record(key), condition.holds(of: record) else { return .done(false) }
             try rows.store(nil, at: key)
+            try rows.budget.release(deletedValue: record.value.count)
             rows.notify("del", .generic, key)
             return .done(true)
         case .append(let suffix):

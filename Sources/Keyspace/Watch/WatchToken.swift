@@ -16,7 +16,7 @@ public struct WatchToken: Sendable, Hashable, LosslessStringConvertible {
     private static let format: UInt8 = 1
     private static let digits: [UInt8] = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
     private static let digitValues: [UInt32?] = (0...255).map { digits.firstIndex(of: $0).map { UInt32($0) } }
-    private static let lengthMax: Int = 32 << 10
+    private static let lengthMax: Int = 48 << 10
     package static let syntaxError: String = "the watch token is incomplete or mistyped; copy it again, or list again"
 
     /// `ShardMap.mark(ofCluster:)`.

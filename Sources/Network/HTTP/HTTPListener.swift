@@ -14,8 +14,9 @@ public final class HTTPListener: Sendable {
     /// A connection that asks nothing for so long is closed.
     private static let idleMax: TimeAmount = .seconds(75)
     /// Of one field of a request's head, and of all of them. What has more is answered with 400.
-    private static let headerFieldBytesMax = 16 << 10
-    private static let headerBytesMax = 32 << 10
+    /// A URL must hold a percent-encoded key and a cursor.
+    private static let headerFieldBytesMax = 48 << 10
+    private static let headerBytesMax = 64 << 10
 
     /// Where it listens, with the port that the system chose for port 0.
     public let endpoint: Address

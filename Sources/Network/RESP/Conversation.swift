@@ -77,7 +77,7 @@ public struct Conversation: Sendable {
     }
 
     /// Commands of one transaction at most.
-    private static let queueMax = 16_384
+    private static let queueMax = Limits.transactionStepsMax
     /// Each may have a long answer.
     private static let questionsMax = 64
     private static let queueBytesMax = 2 * Limits.valueBytesMax
@@ -467,7 +467,7 @@ public struct Conversation: Sendable {
             return .say(
                 .error(
                     "ERR the transaction is too large; it has at most \(Self.queueMax) commands, \(Self.questionsMax) of them "
-                        + "about the server, and 16 MiB"))
+                        + "about the server, and 16 MiB; split it, or use a pipeline without MULTI"))
         }
         return .say(.text("QUEUED"))
     }

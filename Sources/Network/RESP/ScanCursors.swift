@@ -31,7 +31,7 @@ package struct ScanCursors: Sendable {
     package mutating func keep(_ position: Position) -> UInt64 {
         let cursor: UInt64 = serials.upperBound << Self.shardBits | UInt64(position.shard.index)
         serials = serials.lowerBound..<serials.upperBound + 1
-        Self.evict(from: &unused, limit: Self.countMax)
+        Self.evict(from: &unused, limit: Self.countMax, for: position.after)
         unused[cursor] = position.after
         return cursor
     }
@@ -40,13 +40,15 @@ package struct ScanCursors: Sendable {
     package mutating func resume(_ cursor: UInt64) -> Position? {
         guard serials.contains(cursor >> Self.shardBits) else { return nil }
         if let key = unused.removeValue(forKey: cursor) {
-            Self.evict(from: &used, limit: Self.usedMax)
+            Self.evict(from: &used, limit: Self.usedMax, for: key)
             used[cursor] = key
         }
         return Position(shard: ShardID(clamping: Int(cursor % (1 << Self.shardBits))), after: used[cursor] ?? [])
     }
 
-    private static func evict(from table: inout [UInt64: [UInt8]], limit: Int) {
+    private static func evict(from table: inout [UInt64: [UInt8]], limit: Int, for key: [UInt8]) {
+        // Keeps the table's size in bytes about the same with long keys.
+        let limit = limit / (1 + key.count / 512)
         guard table.count >= limit else { return }
         for cursor in table.keys.sorted().prefix(limit / 4) { table[cursor] = nil }
     }

@@ -19,7 +19,9 @@ extension GroupMachine {
         if let reply = batch.first.singleKeyReply(outcome) { return .success(.key(reply)) }
 
         for transaction in batch.rest {
-            guard cost < RequestBudget.batchCostMax, transaction.validationError == nil else { break }
+            guard cost < RequestBudget.batchCostMax, transaction.validationError == nil,
+                transaction.sizeError(at: version) == nil
+            else { break }
             let located: Result<Place, KeyRefusal> = try transaction.key.withUnsafeBufferPointer {
                 (key) throws(EngineError) in
                 try place(of: key, at: start.index, in: &context)

@@ -31,6 +31,9 @@ extension GroupMachine {
         of key: Borrowed, at index: LogIndex, in context: inout ApplyContext
     ) throws(EngineError) -> Result<Place, KeyRefusal> {
         do throws(KeyspaceError) { try Limits.check(key: key) } catch { return .failure(.invalid(error.description)) }
+        guard key.count <= Limits.shortKeyBytesMax || version.supports(.longKeys) else {
+            return .failure(.invalid(KvError.needsFinalize(.longKeys, active: version).message))
+        }
         guard let shardCount else { return .failure(.wrongGroup(shard: 0)) }
         let shard = Slot.shard(of: UnsafeRawBufferPointer(key), shardCount: shardCount)
         guard let record = shards[shard] else { return .failure(.wrongGroup(shard: shard)) }
@@ -173,7 +176,7 @@ extension GroupMachine {
             }
             let (key, stored) = (Array(row.key.dropFirst()), try isLookedUp ? context.get(family, row.key) : nil)
             try store(key, nil, over: stored, of: shard, in: family, at: index, &context)
-            bytes += stored?.count ?? 0
+            bytes += (stored?.count ?? 0) + RequestBudget.cost(ofKey: key)
             if bytes > Self.clearedBytesMax { return .cleared(through: key) }
         }
         return .cleared(through: rows.count < Self.keysEndedAtOnce ? nil : rows.last.map { Array($0.key.dropFirst()) })
@@ -219,6 +222,7 @@ extension GroupMachine {
             recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
             try discardElements(of: record, shard, family, at: index, &context)
             let userKey = Array(key.dropFirst())
+            budget.bytes -= RequestBudget.cost(ofKey: userKey)
             try setKey(userKey, nil, of: shard, in: family, at: index, &context)
             try recordChange(.expire, of: userKey, in: shard, at: index, &context)
             notifications.add("expired", .expired, userKey)

@@ -126,7 +126,9 @@ public struct GroupMachine: StateMachine {
         switch command {
         case .execute(let batch, let stamp):
             // A single-key write is validated after its session has admitted it.
-            if batch.first.form == .transaction, let error = batch.first.validationError {
+            if batch.first.form == .transaction,
+                let error = batch.first.validationError ?? batch.first.sizeError(at: version)?.message
+            {
                 return .refused(.invalid(error))
             }
             expansion.beginEntry(version.supports(.writeAllowances) ? allowance : nil, hasSession: stamp != nil)

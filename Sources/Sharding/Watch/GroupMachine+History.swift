@@ -159,8 +159,10 @@ extension GroupMachine {
             target.isPrefix
             ? (interests.prefixCount, WatchRegistration.prefixesMax, "prefixes")
             : (interests.keyCount, WatchRegistration.keysMax, "keys")
-        guard count >= limit, !interests.contains(target) else { return nil }
-        return "shard \(shard) has reached its limit of \(limit) watched \(name); watch a common prefix instead, or "
+        let fits = count < limit && interests.byteCount + target.bytes.count <= WatchRegistration.bytesMax
+        guard !fits, !interests.contains(target) else { return nil }
+        let reached = count < limit ? "\(WatchRegistration.bytesMax) bytes of watched keys" : "\(limit) watched \(name)"
+        return "shard \(shard) has reached its limit of \(reached); watch a common prefix instead, or "
             + "wait until unused ones lapse"
     }
 

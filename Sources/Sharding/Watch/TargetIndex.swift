@@ -10,6 +10,7 @@ package struct TargetIndex: Sendable {
     private var prefixLengths: [Int] = []
     private(set) var keyCount: Int = 0
     private(set) var prefixCount: Int = 0
+    private(set) var byteCount: Int = 0
 
     package init() {}
 
@@ -45,6 +46,7 @@ package struct TargetIndex: Sendable {
     }
 
     private mutating func count(_ target: WatchTarget, _ change: Int) {
+        byteCount += change * target.bytes.count
         guard target.isPrefix else { return keyCount += change }
         prefixLengths += repeatElement(0, count: max(0, target.bytes.count + 1 - prefixLengths.count))
         prefixLengths[target.bytes.count] += change

@@ -6,6 +6,7 @@ public struct WatchRegistration: Sendable, Equatable {
     /// The interests of one shard. These limits decide refusals in apply, so they change only with a cluster version.
     package static let keysMax: Int = 16_384
     package static let prefixesMax: Int = 1_024
+    package static let bytesMax: Int = 8 << 20
 
     package let target: WatchTarget
     /// Those that the group does not serve are skipped.

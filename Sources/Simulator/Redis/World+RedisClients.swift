@@ -112,18 +112,19 @@ extension World {
         let line =
             switch kind {
             case ...3: "ZADD @ranked " + (0..<150).map { "\(($0 + id) % 10) <\(id)>\($0)" }.joined(separator: " ")
-            case 4: "ZREMRANGEBYRANK @ranked \(rank) \(rank + delay(900))"
+            case 4: "ZREMRANGEBYRANK @ranked \(rank % 3 == 0 ? rank / 10 : rank) \(rank + delay(900))"
             case 5: "ZRANGE @ranked \(rank) \(rank + 1)"
             default: "ZCOUNT @ranked \(delay(2)) \(7 + delay(2))"
             }
         send(line, isWrite: kind <= 4, on: connection)
     }
 
-    /// `@` stands for the hash tag.
+    /// `@` stands for the hash tag. One tag has long keys.
     private mutating func send(_ line: String, tag: String = "{r0}", isWrite: Bool, on connection: SimulatedConnection)
     {
         let id = redis.history.nextID
         let lines = isWrite && (!line.contains("<") || chance(10)) ? ["SET @t <\(id)>", line] : [line]
+        let tag = tag == "{r2}" && !knobs.isSlow ? tag + String(repeating: "-", count: Limits.shortKeyBytesMax) : tag
         let commands = lines.map { $0.replacing("@", with: tag).split(separator: " ").map { String($0) } }
         redis.history.sent(commands, on: connection.number, isWrite: isWrite)
         if trace != nil { note(at: "r\(connection.number)", "sends \(redis.history.describe(id))") }

@@ -76,9 +76,10 @@ struct CollectionRestore: Sendable {
     /// It extends the key, so the same permissions cover it. Without a hash tag, one suffix in 16,384 has the right slot.
     private func stagingKey() -> [UInt8] {
         let slot: Int = Slot.of(key)
+        let limit = key.count <= Limits.shortKeyBytesMax ? Limits.shortKeyBytesMax : Limits.keyBytesMax
         var number: UInt64 = .random(in: 0..<1 << 60)
         while true {
-            let candidate: [UInt8] = Array(key.prefix(Limits.keyBytesMax - 32)) + Array(".restoring-\(number)".utf8)
+            let candidate: [UInt8] = Array(key.prefix(limit - 32)) + Array(".restoring-\(number)".utf8)
             if Slot.of(candidate) == slot { return candidate }
             number += 1
         }

@@ -156,7 +156,7 @@ enum ListCommands {
         let found: [Int] = try find(
             element, in: list, reverse: count < 0, limit: count == 0 ? .max : Int(clamping: count.magnitude))
         guard let first = found.min(), let last = found.max() else { return .integer(0) }
-        try list.replace(first..<last + 1, with: try list.load(first..<last).filter { $0 != element })
+        try list.replace(first..<last + 1, with: try list.loadToRewrite(first..<last).filter { $0 != element })
         return .integer(found.count)
     }
 

@@ -4,6 +4,8 @@ internal import Bytes
 final class ListValue: Container {
     override class var type: ValueType { .list }
 
+    private static let rewrittenBytesMax: Int = 32 << 20
+
     private var head: UInt64 = 1 << 63
 
     override func decodeFields(from reader: inout ByteReader) throws { head = try reader.fixed64() }
@@ -37,6 +39,13 @@ final class ListValue: Container {
         return found
     }
 
+    /// Loads elements that will be written again. The write is charged for their memory.
+    func loadToRewrite(_ range: Range<Int>) throws -> [[UInt8]] {
+        let found = try load(range)
+        for element in found { elements.budget.release(memory: element.count) }
+        return found
+    }
+
     func push(_ element: [UInt8], left: Bool) throws {
         if left { head &-= 1 }
         try set(element, at: left ? 0 : count)
@@ -60,19 +69,30 @@ final class ListValue: Container {
 
     /// Costs the smaller of the kept and the removed part.
     func trim(to range: Range<Int>) throws {
-        guard count - range.count > max(2 * range.count, 64) else {
+        guard count - range.count > max(2 * range.count, 64), let kept = try keptElements(range) else {
             try drop(count - range.upperBound, left: false)
             return try drop(range.lowerBound, left: true)
         }
-        let kept: [[UInt8]] = try load(range)
         clear()
         for element in kept { try push(element, left: false) }
+    }
+
+    /// Returns `nil` if they are too large to rewrite.
+    private func keptElements(_ range: Range<Int>) throws -> [[UInt8]]? {
+        guard elements.budget.allowsBulk else { return try load(range) }
+        var (kept, bytesLeft) = ([[UInt8]](), Self.rewrittenBytesMax)
+        try visit(range) { _, element in
+            kept.append(element)
+            bytesLeft -= element.count + 2 * RequestBudget.rowOverhead
+            return bytesLeft >= 0
+        }
+        return bytesLeft >= 0 ? kept : nil
     }
 
     /// Replaces a range, and shifts the shorter side of the list.
     func replace(_ range: Range<Int>, with replacement: [[UInt8]]) throws {
         let left: Bool = range.lowerBound < count - range.upperBound
-        let shifted: [[UInt8]] = try load(left ? 0..<range.lowerBound : range.upperBound..<count)
+        let shifted: [[UInt8]] = try loadToRewrite(left ? 0..<range.lowerBound : range.upperBound..<count)
         try drop(shifted.count + range.count, left: left)
         for element in left ? (shifted + replacement).reversed() : replacement + shifted {
             try push(element, left: left)

@@ -45,6 +45,8 @@ enum SortedSetRanges {
         let before: Int = query.set.count
         if query.set.exists, query.coversAll {
             query.set.clear()
+        } else if call.rows.budget.allowsBulk {
+            try query.removeInBulk()
         } else {
             for entry in try query.load() { try query.set.remove(entry.member) }
         }
@@ -170,6 +172,35 @@ private struct Query {
         }
         guard let start = ends[0], let end = ends[1] else { return nil }
         return start..<max(start, end)
+    }
+
+    /// Removes the range without holding all its members in memory.
+    func removeInBulk() throws {
+        if case .ranks(let start, let stop) = bounds {
+            let ranks = indexRange(start, stop, count: set.count)
+            if try !set.rebuild(without: ranks) { try set.visit(ranks: ranks) { try set.remove($0.member) } }
+            return
+        }
+        // Ranks cost two more scans, so only a range that has proved large is counted.
+        guard try removeMembers(limit: SortedSetValue.rebuildRemovalsMin) else { return }
+        if let ranks = try countedRanks(), try set.rebuild(without: ranks) { return }
+        _ = try removeMembers(limit: .max)
+    }
+
+    /// Returns true if it has reached the limit.
+    private func removeMembers(limit: Int) throws -> Bool {
+        var left = limit
+        func remove(_ entry: ScoredMember) throws -> Bool {
+            try set.remove(entry.member)
+            left -= 1
+            return left > 0
+        }
+        if case .scores(let lower, let upper) = bounds {
+            try set.visitIndex(from: lower, to: upper) { try remove(SortedSetValue.entry($0, $1)) }
+        } else {
+            try visit(remove)
+        }
+        return left == 0
     }
 
     func count() throws -> Reply {

@@ -52,21 +52,29 @@ extension SortedSetValue {
 
     /// With `reverse`, ranks count from the highest score.
     func load(ranks: Range<Int>, reverse: Bool) throws -> [ScoredMember] {
-        guard !ranks.isEmpty else { return [] }
+        var found: [ScoredMember] = []
+        let isMirrored = try visit(ranks: ranks, reverse: reverse) { entry in
+            try elements.retain(entry.member.count)
+            found.append(entry)
+            return true
+        }
+        return isMirrored ? found.reversed() : found
+    }
+
+    /// Visits members until `body` returns false. Returns true if it has scanned against the requested direction.
+    @discardableResult
+    func visit(ranks: Range<Int>, reverse: Bool = false, _ body: (ScoredMember) throws -> Bool) throws -> Bool {
+        guard !ranks.isEmpty else { return false }
         let after = count - ranks.upperBound
         var (start, skipped, isMirrored) = (Self.indexStart, min(after, ranks.lowerBound), after < ranks.lowerBound)
         if skipped > RankTree.bucketRowsMax / 2, let counted = try seek(reverse ? after : ranks.lowerBound) {
             (start, skipped, isMirrored) = (counted.start, counted.skipped, reverse)
         }
-        var found: [ScoredMember] = []
         try visitSorted(from: start, reverse: reverse != isMirrored) { entry in
             skipped -= 1
-            guard skipped < 0 else { return true }
-            try elements.retain(entry.member.count)
-            found.append(entry)
-            return found.count < ranks.count
+            return try skipped >= 0 || body(entry) && -skipped < ranks.count
         }
-        return isMirrored ? found.reversed() : found
+        return isMirrored
     }
 }
 

@@ -12,8 +12,7 @@ public struct ProtocolError: Error, Equatable, Sendable {
 public struct CommandDecoder: Sendable {
     /// Of one line: a typed command, or a length.
     public static let lineBytesMax = 64 << 10
-    /// Redis takes more, in more memory than anybody sends.
-    public static let argumentsMax = 1 << 16
+    public static let argumentsMax = 1 << 18
 
     private var bytes: [UInt8] = []
     /// What lies before has been read.

@@ -1,0 +1,72 @@
+"""Keys of up to 8 KiB in every API and tool."""
+
+from urllib.parse import quote
+
+from checks import check
+from dashboard_checks import Dashboard
+from harness import MIXED, Cluster, require
+from redis_checks import Line
+from redis_mode_checks import equal
+from restore_checks import restore, stop
+from watch_checks import watching
+
+# They share long prefixes, and fill more than one scan page.
+NAMES = [f"{number:/>{length}}" for length in (9, 505, 506, 507, 2_000) for number in range(8)]
+NAMES += [f"{number:/>8192}" for number in range(150)]
+EXPECTED = {f"{{db0}}{name}": str(number) for number, name in enumerate(NAMES)}
+LONGEST = "{db0}" + NAMES[-1]
+
+
+def three_engines(order):
+    cluster = Cluster("sqlite", groups=(100, 101, 102), replicas=1, controllers=1, shards=3, resp=["--resp-standalone"])
+    for node, engine in zip(cluster.nodes[1:], order, strict=True):
+        node.engine = engine
+    return cluster
+
+
+def verify(cluster):
+    scanned = [(pair["key"], pair["value"]) for pair in cluster.json("kv", "scan", "--timeout", "60")]
+    require(scanned == sorted(EXPECTED.items()), f"the scan differs; it has {len(scanned)} keys")
+    with Line(cluster.nodes[1].resp_port, 60) as line:
+        equal(line.ask("MGET", *NAMES), ("*", *(b"$%d" % number for number in range(len(NAMES)))))
+        equal([len(line.ask("KEYS", "*")) - 1, line.ask("EXPIRETIME", NAMES[-1])], [len(NAMES), b":4000000000"])
+
+
+@check(["mixed"])
+def long_keys_survive_migration_backup_watch_and_inspection(_):
+    with three_engines(MIXED).up() as cluster, three_engines(["lmdb"] * 3) as restored:
+        with watching(cluster, LONGEST) as watch, Line(cluster.nodes[1].resp_port, 60) as line:
+            line.pipeline(("HSET", NAMES[-1], "a", 1), ("PEXPIRE", NAMES[-1], 1))
+            require(b"1 to 8200 bytes" in line.ask("SET", "k" * 8_200, "v"), "an oversized key must name the limit")
+            writes = [("SET", name, number, "EXAT", 4_000_000_000) for number, name in enumerate(NAMES)]
+            equal(set(line.pipeline(*writes)), {b"+OK"})
+            for _ in range(3):
+                for shard, gid in enumerate(cluster.query()["shards"]):
+                    cluster.move(shard, 100 + (gid - 99) % 3)
+                cluster.wait_settled()
+                verify(cluster)
+            require({event["key"] for event in watch.events(2)} == {LONGEST}, "the watch reports other keys")
+        with watching(cluster, "--prefix", "", "--initial") as watch:
+            token = watch.events(len(NAMES))[99]["token"]
+        with watching(cluster, "--prefix", "", "--from", token) as watch:
+            resumed = [event["key"] for event in watch.events(len(NAMES) - 100)]
+            require(resumed == sorted(EXPECTED)[100:], "a listing must resume after a long key")
+        with Dashboard(cluster.endpoints) as dashboard:
+            dashboard.wait("the keys", lambda state: state["metrics"]["totalKeys"] > 0, 60)
+            equal(dashboard.get(f"/api/keys/get?key={quote(LONGEST, safe='')}")["value"], EXPECTED[LONGEST])
+        cluster.run("kv", "import", "-", stdin=cluster.run("kv", "export"))
+
+        archive = f"{cluster.path}/archive"
+        cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
+        stop(cluster.nodes)
+        equal(cluster.run("snapshot", "get", archive, LONGEST).strip(), EXPECTED[LONGEST].encode())
+        equal(restore(archive, restored.path, restored, "lmdb")[0], 0)
+        restored.start()
+        restored.ready()
+        verify(restored)
+        stop(restored.nodes)
+        directories = [node.directory for node in restored.nodes[1:]]
+        for path in [archive, *directories]:
+            equal(cluster.json("snapshot", "verify", path)["verdict"], "good")
+        listed = b"".join(cluster.run("snapshot", "keys", path) for path in directories).decode().split()
+        require(listed == sorted(EXPECTED), f"the inspector lists {len(listed)} keys")
