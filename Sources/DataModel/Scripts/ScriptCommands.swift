@@ -23,11 +23,11 @@ enum ScriptCommands {
                 throw ReplyError("ERR Number of keys can't be greater than number of args")
             }
             guard let source else { throw ReplyError("NOSCRIPT No matching script. Please use EVAL.") }
-            let header = source.starts(with: "#!lua".utf8) ? source.prefix { $0 != UInt8(ascii: "\n") } : []
+            let header = try ScriptHeader(of: source)
             let script = ScriptCall(
                 source: source, keys: keys.map(call.database.clientKey), arguments: try call.rest(),
                 keyPrefix: call.database.prefix,
-                isReadOnly: effect == .read || !header.isEmpty && header.contains("no-writes".utf8))
+                isReadOnly: effect == .read || header.isReadOnly)
             return CommandPlan([script])
         }
     }
@@ -44,6 +44,7 @@ extension ClientCommand {
         guard source.count <= ScriptCall.sourceBytesMax else {
             throw ReplyError("ERR the script has \(source.count) bytes; the limit is \(ScriptCall.sourceBytesMax)")
         }
+        _ = try ScriptHeader(of: source)
         scripts?.insert(source)
         return source
     }
