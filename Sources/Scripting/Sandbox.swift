@@ -42,22 +42,76 @@ let sandboxSource: String = #"""
     end
 
     -- cjson allocates outside Lua's limit, so its input is measured first.
-    local json_bytes_max = 8 * 2^20
-    local encode, decode = uninterruptible(cjson.encode), limited_decoder(cjson.decode)
-    cjson.encode_keep_buffer(false)
+    local json_bytes_max, json_depth_max = 8 * 2^20, 1000
 
-    local function measure(value, size, depth)
+    -- An upper bound for the nulls that fill a sparse array.
+    local function count_holes(list, sparse)
+      local count, largest = 0, 0
+      for key in next, list do
+        if type(key) ~= "number" then return 0 end
+        count, largest = count + 1, math.max(largest, key)
+      end
+      if sparse.ratio > 0 then largest = math.min(largest, math.max(count * sparse.ratio, sparse.safe)) end
+      return math.max(0, largest - count)
+    end
+
+    -- `sparse` is nil for the default settings, which allow few holes.
+    local function measure(value, size, depth, sparse)
       size = size + (type(value) == "string" and #value or 2)
-      if size > json_bytes_max or depth > 1000 then error("JSON is limited to 8 MiB and a depth of 1000", 0) end
+      if size > json_bytes_max or depth > json_depth_max then
+        error("JSON is limited to 8 MiB and a depth of 1000", 0)
+      end
       if type(value) == "table" then
-        for key, item in next, value do size = measure(item, measure(key, size, depth + 1), depth + 1) end
+        if sparse then size = size + #"null," * count_holes(value, sparse) end
+        for key, item in next, value do size = measure(item, measure(key, size, depth + 1), depth + 1, sparse) end
       end
       return size
     end
 
-    local json = {null = cjson.null}
-    function json.encode(value) return measure(value, 0, 0) and encode(value) end
-    function json.decode(text) return measure(text, 0, 0) and decode(text) end
+    -- A kept buffer would leak when the state is discarded.
+    local new_codec = uninterruptible(function()
+      local codec = cjson.new()
+      codec.encode_keep_buffer(false)
+      return codec
+    end)
+
+    -- If true, the next script gets a new cjson with the default settings.
+    local json_was_configured = false
+
+    local function new_json()
+      local codec, sparse, keeps_buffer = new_codec(), nil, true
+      local encode, decode = uninterruptible(codec.encode), limited_decoder(codec.decode)
+      local json = {new = new_json, null = cjson.null, _NAME = cjson._NAME, _VERSION = cjson._VERSION}
+      function json.encode(value) return measure(value, 0, 0, sparse) and encode(value) end
+      function json.decode(text) return measure(text, 0, 0) and decode(text) end
+
+      local settings = {
+        encode_number_precision = codec.encode_number_precision,
+        encode_invalid_numbers = codec.encode_invalid_numbers, decode_invalid_numbers = codec.decode_invalid_numbers,
+      }
+      for _, name in ipairs {"encode_max_depth", "decode_max_depth"} do
+        settings[name] = function(depth) return codec[name](depth and math.max(0, math.min(depth, json_depth_max))) end
+      end
+      function settings.encode_sparse_array(...)
+        -- A call that fails may still have changed the ratio, so assume the worst until it returns.
+        sparse = {ratio = 0}
+        local converts, ratio, safe = codec.encode_sparse_array(...)
+        sparse = {ratio = ratio, safe = safe}
+        return converts, ratio, safe
+      end
+      function settings.encode_keep_buffer(keeps)
+        if keeps ~= nil then keeps_buffer = keeps == true or keeps == "on" end
+        return keeps_buffer
+      end
+      for name, setting in pairs(settings) do
+        json[name] = function(...)
+          json_was_configured = true
+          return setting(...)
+        end
+      end
+      return json
+    end
+    cjson.encode_keep_buffer(false)
 
     local redis = {
       pcall = call, sha1hex = sha1hex, setresp = setresp,
@@ -91,11 +145,13 @@ let sandboxSource: String = #"""
     end
 
     local globals = {
-      redis = proxy(redis), cjson = proxy(json), unpack = checked_unpack,
+      redis = proxy(redis), cjson = proxy(new_json()), unpack = checked_unpack,
       pcall = function(...) return unwrap(pcall(...)) end,
       collectgarbage = function(option) return collectgarbage(option == "count" and option or "collect") end,
     }
-    for name in ("string table math bit coroutine"):gmatch("%S+") do globals[name] = proxy(_G[name]) end
+    for name in ("string table math bit coroutine cmsgpack struct"):gmatch("%S+") do
+      globals[name] = proxy(_G[name])
+    end
     for name in ([[assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable tonumber
                    tostring type xpcall _VERSION]]):gmatch("%S+") do
       globals[name] = _G[name]
@@ -118,6 +174,7 @@ let sandboxSource: String = #"""
         if not script then error("Error compiling script (new function): " .. problem, 0) end
         compiled[source] = setfenv(script, environment)
       end
+      if json_was_configured then globals.cjson, json_was_configured = proxy(new_json()), false end
       globals.KEYS, globals.ARGV = keys, arguments
       if keys then return (script()) end
     end

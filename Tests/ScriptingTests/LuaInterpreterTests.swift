@@ -45,11 +45,41 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
             "os io require package debug dofile loadfile load loadstring getfenv setfenv newproxy print string.dump"
             .split(separator: " ").map { "assert(\($0))" } + [
                 "getmetatable('').__index.len = nil", doubling + "cjson.encode(t)", "unpack({}, -2^31, 2^31 - 1)",
-                "leaked = 1", "string.len = nil",
+                "leaked = 1", "string.len = nil", "cmsgpack.pack = nil", "struct.pack = nil",
+                #"cmsgpack.unpack(('\145'):rep(1e5))"#, #"cmsgpack.unpack(('\1'):rep(1e5))"#,
+                "cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e6))",
+                "cjson.encode_sparse_array(false, 0) cjson.encode({{[2^30] = 1}})",
+                "cjson.encode_sparse_array(true, 2, 2^30) cjson.encode({[2^30] = 1})",
+                "pcall(cjson.encode_sparse_array, false, 0, -1) cjson.encode({[2^30] = 1})",
             ])
     func theSandboxRefuses(source: String) throws {
         let replies = try run(source, "return ('abc'):len()")
         #expect(error(replies[0]).hasPrefix("ERR") && replies[1] == .integer(3))
+    }
+
+    @Test func jsonSettingsEndWithTheirScript() throws {
+        let (configure, encode) = ("cjson.encode_number_precision(2) ", "return cjson.encode(1.125)")
+        let replies = try run(configure + encode, configure + "error('failed')", encode)
+        #expect(replies[0] == .bytes(Array("1.1".utf8)) && replies[2] == .bytes(Array("1.125".utf8)))
+    }
+
+    @Test(arguments: 1...4) func theBinaryDecodersSurviveRandomInput(seed: Int) throws {
+        let source = """
+            local state, decoded = \(seed), 0
+            local function random(bound) state = state * 16807 % 2147483647 return state % bound end
+            local function mutate(text, first, count)
+              local at = random(#text)
+              return text:sub(1, at) .. string.char(first + random(count)) .. text:sub(at + 1 + random(3))
+            end
+            local valid = cmsgpack.pack(3, {1, -200, 0.1, 2^40, {a = {true}}}, ('x'):rep(40))
+            for _ = 1, 5000 do
+              local data = mutate(mutate(valid, 0, 256), 192, 32)
+              if pcall(cmsgpack.unpack_limit, data, random(4), random(4)) then decoded = decoded + 1 end
+              pcall(struct.unpack, mutate('bc0!4>i3dsc2', 32, 90), data, random(4))
+            end
+            return decoded > 0 and decoded < 5000
+            """
+        #expect(try run(source) == [.integer(1)])
     }
 
     @Test func onlyValidSourceTextCompiles() {
@@ -66,6 +96,7 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
         ("return ('a'):rep(99):find(('a*'):rep(30) .. 'b')", "CPU time"),
         ("redis.call('set', 'big', ('x'):rep(2^20):rep(9))", "8388608 bytes"),
         ("local v = ('x'):rep(2^20) for i = 1, 20 do redis.call('set', 'big', v) end", "log entry"),
+        ("local t = ('x'):rep(2^20) for i = 1, 12 do t = {t, t} end pcall(cmsgpack.pack, t)", "limit of"),
         (doubling + "return t", "reply exceeded"),
         ("local t = {} t[1] = t return t", "levels"),
     ]) func aScriptOverALimitChangesAndPublishesNothing(source: String, limit: String) throws {

@@ -4,6 +4,7 @@
 // The jump may leave the state inconsistent, so the allocator tracks its blocks and frees them without Lua's help.
 #define _GNU_SOURCE
 #include "flotilla_lua.h"
+#include "codecs.h"
 
 #include <lua5.1/lua-bitop.h>
 #include <lua5.1/lua-cjson.h>
@@ -166,6 +167,7 @@ flotilla_lua *flotilla_lua_open(flotilla_lua_limits limits, void *context) {
     static const luaL_Reg libraries[] = {
         {"_G", luaopen_base},   {"string", luaopen_string}, {"table", luaopen_table},
         {"math", luaopen_math}, {"bit", luaopen_bit},       {"cjson", luaopen_cjson},
+        {"cmsgpack", flotilla_lua_open_cmsgpack},           {"struct", flotilla_lua_open_struct},
     };
     flotilla_lua *lua = calloc(1, sizeof *lua);
     if (!lua || start_timer(lua)) {

@@ -24,7 +24,7 @@ typedef enum {
     FLOTILLA_LUA_STOPPED,
 } flotilla_lua_status;
 
-/// Opens the base, string, table, math, bit and cjson libraries. Returns NULL and sets errno on failure.
+/// Opens base, string, table, math, bit, cjson, cmsgpack and struct. Returns NULL and sets errno on failure.
 ///
 /// The global `uninterruptible(f)` wraps a C function that holds locks or memory outside Lua, or is written in Swift.
 /// Limits take effect only after it has returned. `limited_decoder(f)` wraps cjson.decode, which a limit can stop.
