@@ -488,6 +488,7 @@ if !coreOnly {
             dependencies: [
                 "Bytes", "Client", "Engines", "FlotillaCommandSupport", "FlotillaDataModel", "FlotillaInspect",
                 "FlotillaInspectCommands", "FlotillaOpenSSL", "FlotillaTLS", "Keyspace", argumentParser,
+                .product(name: "NIOCore", package: "swift-nio"), .product(name: "NIOPosix", package: "swift-nio"),
             ],
             path: "Sources/CLI/Client", swiftSettings: settings),
         .target(

@@ -27,7 +27,7 @@ package struct ClusterOptions: ParsableArguments {
 
     package var addresses: [String] { (try? controllerAddresses(endpoints, "--endpoints")) ?? [] }
 
-    private var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
+    var deadline: Duration { .seconds(min(timeout, ArgumentLimits.waitSecondsMax)) }
 
     package func makeClient(streamsPerNode: Int = 1, followerReads: Bool = false) -> FlotillaClient {
         var options = FlotillaClient.Options()

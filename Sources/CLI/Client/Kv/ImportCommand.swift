@@ -7,34 +7,47 @@ internal import Keyspace
 
 struct ImportCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "import", abstract: "Write the keys of a JSON Lines or CSV file.",
+        commandName: "import", abstract: "Write the keys of a JSON Lines or CSV file, or of a Redis server.",
         discussion: """
             Reads the output of `kv export` and `snapshot dump`, or your own file with the fields key and value, and \
             optionally ttl (seconds) or endMs (Unix milliseconds). The whole file is checked before anything is written. \
             Existing keys are overwritten, and the last unexpired record of a key wins.
 
-            Example: flotilla kv import users.csv
+            With --from, it copies all types, TTLs and consumer groups from a Redis server or cluster. Stop its \
+            writers first. Keys that do not fit are listed and skipped, and the exit code is then 1.
+
+            Examples:
+              flotilla kv import users.csv
+              flotilla kv import --from redis://localhost:6379 --standalone --verify
             """)
 
     /// Records are written in windows, one after the other. A window holds each key once.
     private static let windowKeys: Int = 8_192
     private static let windowBytes: Int = 8 << 20
-    private static let concurrency: Int = 512
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.path) var file: String
-    @Flag(help: "Only check the file.") var dryRun: Bool = false
+    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.path) var file: String?
+    @Flag(help: "Only check the file, or list the Redis keys that do not fit.") var dryRun: Bool = false
     @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal in rows without an encoding.") var hex:
         Bool?
+    @OptionGroup(title: "Import from Redis") var redis: RedisImportOptions
+
+    func validate() throws {
+        guard (file == nil) != (redis.from == nil), file.flatMap(RedisURL.scheme) == nil else {
+            throw ValidationError("Give either a file or --from redis://HOST:PORT.")
+        }
+        guard hex == nil || file != nil else { throw ValidationError("--hex and --no-hex apply only to a file.") }
+    }
 
     func run() async throws {
+        guard let file else { return try await RedisImport(redis, into: cluster, isDryRun: dryRun).run() }
         let input: ImportFile
         do throws(ImportError) { input = try ImportFile(file) } catch {
             note("flotilla: \(file): \(error.cause)")
             throw Exit.failed
         }
-        let total: Int = try check(input)
-        let expired: Int = dryRun ? 0 : try await load(input, total: total)
+        let total: Int = try check(input, named: file)
+        let expired: Int = dryRun ? 0 : try await load(input, named: file, total: total)
         if cluster.format == .json {
             try confirmJSON(["records": total, "imported": dryRun ? 0 : total - expired, "expired": expired])
         } else {
@@ -46,7 +59,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    private func check(_ input: ImportFile) throws -> Int {
+    private func check(_ input: ImportFile, named file: String) throws -> Int {
         var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
         var count: Int = 0
         let bar: TerminalBar = TerminalBar()
@@ -71,7 +84,7 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     /// Returns the number of expired records.
-    private func load(_ input: ImportFile, total: Int) async throws -> Int {
+    private func load(_ input: ImportFile, named file: String, total: Int) async throws -> Int {
         var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
         let client: FlotillaClient = cluster.makeClient()
         let bar: TerminalBar = TerminalBar()
@@ -107,29 +120,13 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     private static func write(_ records: [[TransferRecord]], with client: FlotillaClient) async throws {
-        try await withThrowingDiscardingTaskGroup { tasks in
-            let executor: any TaskExecutor = FlotillaClient.executor()
-            for lane in 0..<min(concurrency, records.count) {
-                tasks.addTask(executorPreference: executor) {
-                    for record in stride(from: lane, to: records.count, by: concurrency).flatMap({ records[$0] }) {
-                        if let part = record.collection {
-                            let outcome: CommandOutcome = try await client.execute(
-                                part.transaction(for: record.key, expiry: record.expiry))
-                            if !outcome.isCarriedOut {
-                                let name: String = String(decoding: record.key, as: UTF8.self).debugDescription
-                                note(
-                                    "flotilla: warning: skipped part of \(name), which expired or was deleted during the import"
-                                )
-                            }
-                        } else if record.expiry == .endless {
-                            try await client.put(record.key, record.value)
-                        } else {
-                            _ = try await client.transact(
-                                KvTransaction([KeyStep(record.key, .set(value: record.value, record.expiry))]))
-                        }
-                    }
-                }
-            }
+        let incomplete = try await records.failing { parts in
+            for record in parts where try await !record.write(with: client) { return false }
+            return true
+        }
+        for parts in incomplete {
+            let name = String(decoding: parts[0].key, as: UTF8.self).debugDescription
+            note("flotilla: warning: skipped part of \(name), which expired or was deleted during the import")
         }
     }
 }

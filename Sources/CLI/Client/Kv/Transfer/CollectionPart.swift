@@ -28,6 +28,10 @@ struct CollectionPart: Sendable, Equatable {
     let isContinuation: Bool
     let items: [CollectionPage.Item]
 
+    init(_ type: ValueType, items: [CollectionPage.Item], isContinuation: Bool) {
+        (self.type, self.items, self.isContinuation) = (type, items, isContinuation)
+    }
+
     /// Returns `nil` for a string.
     ///
     /// - Parameter value: holds the items as JSON text if `items` is `nil`.

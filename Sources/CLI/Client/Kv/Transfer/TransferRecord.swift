@@ -28,6 +28,10 @@ package struct TransferRecord: Sendable, Equatable {
     /// `nil` for a string. Otherwise `value` is empty.
     let collection: CollectionPart?
 
+    init(key: [UInt8], value: [UInt8] = [], collection: CollectionPart? = nil, expiry: KeyLifetime) {
+        (self.key, self.value, self.collection, self.expiry) = (key, value, collection, expiry)
+    }
+
     init(_ fields: [Field: [UInt8]], items: [[CollectionPart.Element]]? = nil) throws(ImportError) {
         key = try Self.bytes(.key, or: .keyBase64, in: fields)
         guard fields[.items] == nil, items == nil || fields[.value] ?? fields[.valueBase64] == nil else {

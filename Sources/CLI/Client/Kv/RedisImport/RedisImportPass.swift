@@ -1,0 +1,103 @@
+internal import Client
+internal import FlotillaDataModel
+internal import Keyspace
+
+/// Checks, copies or verifies every key of the databases that it is given.
+final class RedisImportPass {
+    enum Action: Sendable {
+        case check
+        case copy(FlotillaClient)
+        case verify(FlotillaClient, ttlTolerance: Duration)
+
+        fileprivate var label: String {
+            switch self {
+            case .check: "checked"
+            case .copy: "imported"
+            case .verify: "compared"
+            }
+        }
+
+        /// Returns the keys for which it has failed.
+        fileprivate func perform(on keys: [SourceKey]) async throws -> [SourceKey] {
+            switch self {
+            case .check: []
+            case .copy(let client): try await keys.failing { try await $0.write(with: client) }
+            case .verify(let client, let tolerance):
+                try await keys.failing {
+                    try await $0.matches(ValueDigest($0.type, $0.items), in: client, tolerance: tolerance)
+                }
+            }
+        }
+    }
+
+    private(set) var counts: RedisImportReport.Counts = .init()
+    private let action: Action
+    private let report: RedisImportReport
+    /// False if an earlier pass has listed the keys that do not fit.
+    private let listsUnfit: Bool
+    private var database: Int = 0
+
+    init(_ action: Action, report: RedisImportReport, listsUnfit: Bool) {
+        (self.action, self.report, self.listsUnfit) = (action, report, listsUnfit)
+    }
+
+    /// Reading overlaps with writing. Writes of different batches never overlap, because `SCAN` can repeat a key.
+    func run(on reader: DatabaseReader, database: Int) async throws {
+        self.database = database
+        var next = try await reader.nextBatch()
+        while let batch = next {
+            counts.expired += batch.vanished
+            for (name, cause) in batch.unfit { try skip(name, cause: cause) }
+            for key in batch.large { try await process(large: key, reader) }
+            let (action, keys) = (action, batch.small)
+            async let result = action.perform(on: keys)
+            next = try await reader.nextBatch()
+            let failed = try await result
+            for key in failed { try fail(key.name) }
+            counts.succeeded += keys.count - failed.count
+            report.showProgress(action.label, keys: counts.total)
+        }
+    }
+
+    private func process(large key: SourceKey, _ reader: DatabaseReader) async throws {
+        var (digest, items) = (ValueDigest(key.type), 0)
+        do {
+            let complete = try await reader.readPages(of: key) { page in
+                if case .verify = action { digest.add(page.items) }
+                if case .copy(let client) = action, try await !page.write(with: client, isContinuation: items > 0) {
+                    throw ImportError.changed
+                }
+                items += page.items.count
+                report.showProgress(action.label, keys: counts.total, items: items)
+            }
+            if let complete, items > 0 { return try await finish(complete, digest) }
+            counts.expired += 1
+        } catch let error as ImportError {
+            if error == .changed { try fail(key.name) } else { try skip(key.name, cause: error.cause) }
+        }
+        // An incomplete copy must not look like an imported key.
+        if case .copy(let client) = action, items > 0 {
+            _ = try await client.transact(KvTransaction([KeyStep(key.storedName, .delete())]))
+        }
+    }
+
+    private func finish(_ key: SourceKey, _ digest: ValueDigest) async throws {
+        if case .verify(let client, let tolerance) = action,
+            try await !key.matches(digest, in: client, tolerance: tolerance)
+        {
+            return try fail(key.name)
+        }
+        counts.succeeded += 1
+    }
+
+    private func skip(_ name: [UInt8], cause: String) throws {
+        counts.skipped += 1
+        if listsUnfit { try report.list(name, database: database, cause: cause) }
+    }
+
+    private func fail(_ name: [UInt8]) throws {
+        guard case .verify = action else { return try skip(name, cause: ImportError.changed.cause) }
+        counts.different += 1
+        try report.list(name, database: database, cause: "its copy is missing, or has another value or TTL")
+    }
+}
