@@ -56,6 +56,8 @@ import redis_checks  # noqa: F401
 import redis_delivery_checks  # noqa: F401
 import redis_differential_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
+import redis_import_checks  # noqa: F401
+import redis_lua_library_checks  # noqa: F401
 import redis_mode_checks  # noqa: F401
 import redis_pipeline_checks  # noqa: F401
 import redis_pubsub_checks  # noqa: F401
