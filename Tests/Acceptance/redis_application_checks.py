@@ -20,6 +20,7 @@ WORKERS = {
     "rq": [sys.executable, "-m", "rq.cli", "worker"],
     "huey": [sys.executable, "-m", "huey.bin.huey_consumer", "jobs.huey"],
     "dramatiq": [sys.executable, "-m", "dramatiq", "jobs"],
+    "bullmq": [sys.executable, "-c", "import jobs; jobs.loop.run_until_complete(jobs.work())"],
 }
 
 

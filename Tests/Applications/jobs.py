@@ -32,6 +32,25 @@ elif APP == "dramatiq":
 
     dramatiq.set_broker(RedisBroker(url=URL))
     enqueue = dramatiq.actor(record).send
+elif APP == "bullmq":
+    import asyncio
+
+    import bullmq
+
+    loop = asyncio.new_event_loop()
+    asyncio.set_event_loop(loop)
+    queue = bullmq.Queue("jobs", {"connection": URL})
+
+    def enqueue(number, padding):
+        # Delayed and prioritized jobs pass through sorted sets.
+        options = {0: {"delay": 1000}, 1: {"priority": 5}}.get(number % 10, {})
+        loop.run_until_complete(queue.add("record", [number, padding], options))
+
+    async def process(job, _token):
+        return record(*job.data)
+
+    async def work():
+        await bullmq.Worker("jobs", process, {"connection": URL, "autorun": False}).run()
 else:
     from functools import partial
 
