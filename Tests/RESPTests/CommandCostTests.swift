@@ -28,19 +28,20 @@ private final class MeteredRows: RowSource {
 /// Runs every row of the command table with every argument list below that it accepts, on a large key of every type.
 @Suite struct CommandCostTests {
     private let rows = MeteredRows()
-    private let keys = ["string", "number", "hash", "list", "set", "zset", "stream"]
+    private let keys = ["string", "number", "hash", "list", "set", "zset", "stream", "hll"]
     /// `K` is the large key, and `T` is absent. Add a list here if a new command accepts none.
     private let argumentLists = """
         K|K K|K T|T K K|K 0|K 9000|K -9000|K 1|K 0 -1|K 1 1|K 400 600|K 8000000 1|K -inf +inf|K +inf -inf|K - +|K + -|\
         K 0 COUNT 9000|K ALPHA|K ALPHA STORE T|K BEFORE 500 x|K 0 500|K T 500|K T 0|K T LEFT LEFT|K T LEFT LEFT 0|2 K K|\
         T 2 K K|T K 0 -1|XOR T K K|K SET u8 8000000 1|1 K LEFT COUNT 900|0 1 K LEFT COUNT 900|1 K MIN COUNT 900|\
         0 1 K MIN COUNT 900|K MAXLEN 5|K MAXLEN 5 * f v|STREAMS K 0|GROUP g c STREAMS K 0|K g|K g c|K g 5|K new 0|\
-        K g - + 9000|K g d 0 5|K g d 0 0 COUNT 900|K FULL COUNT 0
+        K g - + 9000|K g d 0 5|K g d 0 0 COUNT 900|K FULL COUNT 0|K SAMPLES 0|K 1 1 x|K 1 1 inf m|\
+        K 500 1 m|K 500 1 m STORE T|K FROMMEMBER 500 BYRADIUS 1 m|T K FROMMEMBER 500 BYBOX 1 1 m
         """.split(separator: "|")
 
     init() throws {
         let padding = String(repeating: "x", count: 300)
-        var lines = ["setbit string 4000000 1", "set number 1"]
+        var lines = ["setbit string 4000000 1", "set number 1", "pfadd hll a b"]
         for number in 1...1_000 {
             let item = number == 500 ? "500" : "\(number)\(padding)"
             lines += ["hset hash \(item) 1", "rpush list \(item)", "sadd set \(item)", "zadd zset 0 \(item)"]

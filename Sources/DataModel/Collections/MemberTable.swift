@@ -6,7 +6,7 @@ internal import Bytes
 class MemberTable: Container {
     typealias Entry = (member: [UInt8], payload: [UInt8])
 
-    private static let kind: UInt8 = UInt8(ascii: "m")
+    static let kind: UInt8 = UInt8(ascii: "m")
     /// A smaller collection is scanned and sampled as a whole.
     private static let smallCount: Int = 128
     /// Cursors have 53 bits, so that Lua and JavaScript numbers hold them exactly.

@@ -22,7 +22,7 @@ public final class ClientCommand: ArgumentReader {
         let command = TypedCommand(
             spec, try rest(), keyPrefixLength: database.prefix.count, seed: spec.flags.contains(.random) ? seed : 0)
         try command.checkNamesKey()
-        return CommandPlan([command])
+        return CommandPlan([try spec.rewrite?(command) ?? command])
     }
 }
 

@@ -3,10 +3,11 @@ internal import Keyspace
 extension CommandSpec {
     /// Every command on keys, by Redis's command group.
     public static let groups: [(name: String, commands: [CommandSpec])] = [
-        ("string", StringCommands.all), ("generic", KeyCommands.all + SortCommands.all),
+        ("string", StringCommands.all + [CommonSubsequence.command]), ("generic", KeyCommands.all + SortCommands.all),
         ("hash", HashCommands.all), ("list", ListCommands.all), ("set", SetCommands.all),
         ("sorted-set", SortedSetCommands.all + SortedSetRanges.all + SetAlgebra.sortedSetCommands),
         ("stream", StreamCommands.all + StreamGroupCommands.all + StreamInfo.all), ("bitmap", BitCommands.all),
+        ("geo", GeoCommands.all), ("hyperloglog", HyperLogLogCommands.all), ("server", [MemoryUsage.command]),
         ("scripting", ScriptCommands.all),
     ]
 
@@ -22,11 +23,12 @@ extension CommandSpec {
         return .ok
     }
 
+    /// Rows that a Redis client cannot name.
+    private static let hidden: [CommandSpec] =
+        CollectionPage.specs + SortCommands.withPatterns + [listKeys, scanKeys, countKeys, flushKey]
+
     private static let byName: [String: CommandSpec] = Dictionary(
-        uniqueKeysWithValues: (groups.flatMap { $0.commands } + CollectionPage.specs + [listKeys, flushKey]).map {
-            ($0.name, $0)
-        }
-    )
+        uniqueKeysWithValues: (groups.flatMap { $0.commands } + hidden).map { ($0.name, $0) })
 
     public static func named(_ name: String) -> CommandSpec? { byName[name] }
 }

@@ -71,6 +71,7 @@ public final class CommandSpec: Sendable {
     /// Finds an option that is newer than its command.
     package typealias OptionCheck = @Sendable ([[UInt8]]) -> VersionRequirement?
     package typealias ArgumentCheck = @Sendable ([[UInt8]]) -> Bool
+    package typealias Rewrite = @Sendable (TypedCommand) throws -> TypedCommand
 
     /// In lower case. A subcommand is written as `xgroup|create`.
     public let name: String
@@ -92,6 +93,8 @@ public final class CommandSpec: Sendable {
     let pops: PopSource?
     /// Finds an option that makes a single-key write reveal stored data.
     let readsIf: ArgumentCheck?
+    /// Replaces a client's command by one of another row, before it is authorized and logged.
+    let rewrite: Rewrite?
     /// `nil` for a command that the connection or the node executes.
     let handler: Handler?
     /// `reads` and `writes` for each key. The last element also applies to all further keys.
@@ -106,12 +109,12 @@ public final class CommandSpec: Sendable {
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, keys: Keys = .one,
         access: [CommandTraits]? = nil, timeout: Timeout? = nil, flags: [Flag] = [], adding extra: CommandTraits = [],
         newerOption: OptionCheck? = nil, pops: PopSource? = nil, readsIf: ArgumentCheck? = nil, event: String? = nil,
-        _ summary: String,
+        rewrite: Rewrite? = nil, _ summary: String,
         _ run: @escaping @Sendable (Call) throws -> Reply
     ) {
         self.init(
             name, arity, version, effect, keys, access, timeout, flags, extra, newerOption, summary, .run(run), pops,
-            readsIf, event)
+            readsIf, event, rewrite)
     }
 
     /// Options may change the access, as `GET` does for `SET`. Authorization therefore checks the translation.
@@ -131,11 +134,12 @@ public final class CommandSpec: Sendable {
         _ name: String, _ arity: Int, _ version: ClusterVersion, _ effect: Effect, _ keys: Keys,
         _ access: [CommandTraits]?, _ timeout: Timeout?, _ flags: [Flag], _ extra: CommandTraits,
         _ newerOption: OptionCheck?, _ summary: String, _ handler: Handler?, _ pops: PopSource? = nil,
-        _ readsIf: ArgumentCheck? = nil, _ event: String? = nil
+        _ readsIf: ArgumentCheck? = nil, _ event: String? = nil, _ rewrite: Rewrite? = nil
     ) {
         (self.name, self.arity, self.version, self.effect, self.keys) = (name, arity, version, effect, keys)
         (self.timeout, self.flags, self.newerOption) = (timeout, flags, newerOption)
         (self.summary, self.handler, self.pops, self.readsIf) = (summary, handler, pops, readsIf)
+        self.rewrite = rewrite
         self.event = event ?? name.split(separator: "|").joined(separator: "-")
         nameLength = name.utf8.contains(UInt8(ascii: "|")) ? 2 : 1
         let traits: CommandTraits =

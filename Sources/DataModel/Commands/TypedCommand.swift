@@ -82,6 +82,10 @@ public final class TypedCommand: KeyCommand {
         throw ReplyError(text)
     }
 
+    func with(_ spec: CommandSpec, arguments: [[UInt8]]) -> TypedCommand {
+        TypedCommand(spec, arguments, keyPrefixLength: keyPrefixLength, seed: seed, time: time)
+    }
+
     func with(arguments: [[UInt8]], time: UInt64) -> TypedCommand {
         TypedCommand(spec, arguments, keyPrefixLength: keyPrefixLength, seed: seed, time: time)
     }

@@ -126,6 +126,42 @@ public struct RowView {
         return found.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
+    /// Visits the live keys with a prefix that follow `start`, in order, until `body` returns false.
+    ///
+    /// Unlike `liveKeys`, whose charges are frozen, it keeps no stored key in memory.
+    mutating func visitKeys(prefix: [UInt8], after start: [UInt8], _ body: ([UInt8], ValueType) throws -> Bool) throws {
+        let lower = KeyRows.userKey(start.lexicographicallyPrecedes(prefix) ? prefix : start + [0])
+        guard let upper = successor(ofPrefix: KeyRows.userKey(prefix)), lower.lexicographicallyPrecedes(upper)
+        else { return }
+        let (now, created) = (try expiryTime(), try createdRows(from: lower, to: upper))
+        let next: RowScan = overlay(created[...], on: try elements.scan(from: lower, to: upper), reverse: false) { _ in
+            []
+        }
+        while let row = try next() {
+            let key = Array(row.key.dropFirst())
+            var type: ValueType? = KeyRows.type(ofFlags: row.value.first)
+            if let index = keys.first?.key == key ? 0 : positions[key] {
+                type = keys[index].record?.type
+            } else if let expiry = KeyRows.end(ofRecord: row.value) {
+                guard expiry > now else { continue }
+                nextExpiry = min(nextExpiry ?? .max, expiry)
+            }
+            if let type, try !body(key, type) { return }
+        }
+    }
+
+    /// The row keys in `lower..<upper` that only this transaction has, in order.
+    private func createdRows(from lower: [UInt8], to upper: [UInt8]) throws -> [[UInt8]] {
+        try budget.charge(work: keys.count / 4)
+        var created: [[UInt8]] = []
+        for index in keys.indices where !keys[index].isStored && keys[index].isChanged {
+            let row = KeyRows.userKey(keys[index].key)
+            try budget.charge(work: row.count)
+            if !row.lexicographicallyPrecedes(lower), row.lexicographicallyPrecedes(upper) { created.append(row) }
+        }
+        return created.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
     mutating func now() throws -> UInt64 {
         let now: UInt64 = try time ?? source.time()
         time = now

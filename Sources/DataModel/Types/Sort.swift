@@ -1,14 +1,64 @@
 internal import Keyspace
 
-/// `SORT`. As in Redis Cluster, patterns cannot refer to other keys.
+/// `SORT`. Patterns can refer to other keys only in a standalone database, whose keys share a slot.
 enum SortCommands {
     static let all: [CommandSpec] = [
         CommandSpec(
-            "sort", -2, .v3, .store, keys: .custom(keys), adding: .returnsValues,
-            event: "sortstore", "Sorts a list, a set or a sorted set.",
-            sort),
-        CommandSpec("sort_ro", -2, .v3, .read, "The read-only form of SORT.", sort),
+            "sort", -2, .v3, .store, keys: .custom(keys), adding: .returnsValues, event: "sortstore",
+            rewrite: declarePatterns, "Sorts a list, a set or a sorted set.", sortWithoutPatterns),
+        CommandSpec(
+            "sort_ro", -2, .v3, .read, rewrite: declarePatterns, "The read-only form of SORT.", sortWithoutPatterns),
     ]
+
+    /// Their arguments are a count, `Options.keys`, and the arguments of `SORT`. A `newerOption` would not do, because
+    /// logs of version 3 hold `sort` with patterns, which must keep returning its error.
+    static let withPatterns: [CommandSpec] = [storing, reading]
+    private static let storing: CommandSpec = CommandSpec(
+        "flotilla.sort", -5, .v4, .store, keys: .counted(countAt: 0), event: "sortstore",
+        "SORT with patterns and STORE.", sortWithPatterns)
+    private static let reading: CommandSpec = CommandSpec(
+        "flotilla.sort_ro", -4, .v4, .read, keys: .counted(countAt: 0), "SORT with patterns.", sortWithPatterns)
+
+    private struct Options {
+        let source: [UInt8]
+        var destination: [UInt8]?
+        var (sorts, isAlphabetic, isDescending): (Bool, Bool, Bool) = (true, false, false)
+        var (offset, limit): (Int, Int) = (0, -1)
+        var weight: SortPattern?
+        var outputs: [SortPattern] = []
+
+        var hasPatterns: Bool { weight != nil || !outputs.isEmpty && outputs != [.element] }
+
+        /// Permission to read a pattern's prefix covers every key that the pattern can name.
+        var keys: [[UInt8]] {
+            [destination, source, weight?.keyPrefix].compactMap { $0 } + outputs.compactMap { $0.keyPrefix }
+        }
+
+        /// - Parameter prefixLength: of the database prefix. With 0, patterns are refused.
+        init(_ words: ArgumentReader, prefixLength: Int) throws {
+            source = try words.next()
+            let prefix = Array(source.prefix(prefixLength))
+            while words.remaining > 0 {
+                if words.accept("ALPHA") {
+                    isAlphabetic = true
+                } else if words.remaining > 2, words.accept("LIMIT") {
+                    (offset, limit) = (try words.integer(), try words.integer())
+                } else if words.spec.effect == .store, words.accept("STORE") {
+                    destination = try words.next()
+                } else if words.accept("BY") {
+                    let pattern = SortPattern(try words.next(), databasePrefix: prefix)
+                    if pattern.keyPrefix == nil { sorts = false } else { weight = pattern }
+                } else if words.accept("GET") {
+                    outputs.append(SortPattern(try words.next(), databasePrefix: prefix))
+                } else {
+                    isDescending = try words.choose("DESC", or: "ASC")
+                }
+                if hasPatterns, !Slot.isFixed(byPrefix: prefix) {
+                    throw ReplyError("ERR SORT patterns that refer to other keys are not supported; use a script")
+                }
+            }
+        }
+    }
 
     /// The destination comes first.
     private static func keys(_ arguments: [[UInt8]]) -> [Int] {
@@ -21,43 +71,57 @@ enum SortCommands {
         return arguments.isEmpty ? [] : destination + [0]
     }
 
-    private static func sort(_ call: Call) throws -> Reply {
-        let unsupported: ReplyError = ReplyError(
-            "ERR SORT patterns that refer to other keys are not supported; use a script")
-        let key: [UInt8] = try call.next()
-        var (sorts, isAlphabetic, isDescending, getsElement): (Bool, Bool, Bool, Bool) = (true, false, false, false)
-        var (offset, limit, destination): (Int, Int, [UInt8]?) = (0, -1, nil)
-        while call.remaining > 0 {
-            if call.accept("ALPHA") {
-                isAlphabetic = true
-            } else if call.remaining > 2, call.accept("LIMIT") {
-                (offset, limit) = (try call.integer(), try call.integer())
-            } else if call.spec.effect == .store, call.accept("STORE") {
-                destination = try call.next()
-            } else if call.accept("BY") {
-                guard try !call.next().contains(UInt8(ascii: "*")) else { throw unsupported }
-                sorts = false
-            } else if call.accept("GET") {
-                guard try call.next().isKeyword("#"), !exchange(&getsElement, with: true) else { throw unsupported }
-            } else {
-                isDescending = try call.choose("DESC", or: "ASC")
-            }
+    private static func declarePatterns(_ command: TypedCommand) throws -> TypedCommand {
+        guard command.keyPrefixLength > 0 else { return command }
+        let words = ArgumentReader(command.spec, command.arguments, from: 0)
+        let options = try Options(words, prefixLength: command.keyPrefixLength)
+        guard options.hasPatterns else { return command }
+        let arguments = [Array(String(options.keys.count).utf8)] + options.keys + command.arguments
+        return command.with(options.destination == nil ? reading : storing, arguments: arguments)
+    }
+
+    private static func sortWithoutPatterns(_ call: Call) throws -> Reply {
+        try sort(Options(call, prefixLength: 0), call)
+    }
+
+    private static func sortWithPatterns(_ call: Call) throws -> Reply {
+        let declared = try call.take(call.integer())
+        let options = try Options(call, prefixLength: call.command.keyPrefixLength)
+        // Only the declared keys were authorized, and a native client can send any arguments.
+        guard declared == options.keys, (options.destination != nil) == (call.spec.effect == .store) else {
+            throw ReplyError.syntax
         }
-        var elements: [[UInt8]] = try load(key, call)
-        if sorts {
-            elements = try elements.map { element in
-                guard let score = isAlphabetic || element.isEmpty ? 0 : Double(score: element) else {
-                    throw ReplyError("ERR One or more scores can't be converted into double")
-                }
-                return ScoredMember(member: element, score: score)
-            }.sorted().map { $0.member }
+        return try sort(options, call)
+    }
+
+    private static func sort(_ options: Options, _ call: Call) throws -> Reply {
+        var elements = try load(options.source, call)
+        if options.sorts { elements = try sorted(elements, options, call) }
+        if options.isDescending { elements.reverse() }
+        let page = elements.dropFirst(max(0, options.offset)).prefix(options.limit < 0 ? elements.count : options.limit)
+        var values: [[UInt8]?] = Array(page)
+        if options.hasPatterns, !options.outputs.isEmpty {
+            values = try page.flatMap { element in try options.outputs.map { try $0.value(for: element, call) } }
         }
-        if isDescending { elements.reverse() }
-        elements = Array(elements.dropFirst(max(0, offset)).prefix(limit < 0 ? elements.count : limit))
-        guard let destination else { return .strings(elements) }
+        guard let destination = options.destination else { return .array(values.map(Reply.optional)) }
         let list: ListValue = try call.replace(destination)
-        for element in elements { try list.push(element, left: false) }
+        for value in values { try list.push(value ?? [], left: false) }
         return .integer(list.count)
+    }
+
+    /// Elements with equal weights are ordered by their own bytes.
+    private static func sorted(_ elements: [[UInt8]], _ options: Options, _ call: Call) throws -> [[UInt8]] {
+        let weights = try elements.map { element in
+            let weight = options.weight == nil ? element : try options.weight?.value(for: element, call)
+            // A missing weight comes before the empty string.
+            if options.isAlphabetic { return ScoredMember(member: weight ?? [], score: weight == nil ? 0 : 1) }
+            guard case let text = weight ?? [], let score = text.isEmpty ? 0 : Double(score: text) else {
+                throw ReplyError("ERR One or more scores can't be converted into double")
+            }
+            return ScoredMember(member: [], score: score)
+        }
+        return zip(weights, elements).sorted { $0.0 == $1.0 ? $0.1.lexicographicallyPrecedes($1.1) : $0.0 < $1.0 }
+            .map { $0.1 }
     }
 
     private static func load(_ key: [UInt8], _ call: Call) throws -> [[UInt8]] {

@@ -87,6 +87,7 @@ final class Command: Sendable {
             Command("xgroup", -2, .authenticated, [], group: "stream", "Manages consumer groups."),
             Command("xinfo", -2, .authenticated, [], group: "stream", "Inspects a stream."),
             Command("object", -2, .authenticated, [], group: "generic", "Inspects a value."),
+            Command("memory", -2, .authenticated, [], group: "server", "Reports the size of a key."),
         ].map { parent in parent.with(rows.filter { $0.name.hasPrefix(parent.name + "|") }) }
         let lists = [rows.filter { $0.spec.nameLength == 1 }, parents, keyspace, connections, servers, pubSub, scripts]
         return Dictionary(uniqueKeysWithValues: lists.joined().map { ($0.name, $0) })
