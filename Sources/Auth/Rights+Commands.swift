@@ -17,6 +17,10 @@ extension Rights {
                 }
                 continue
             }
+            if command.countsDatabase {
+                do { try require(.monitor) } catch { return error }
+                continue
+            }
             // A grant that covers a command's prefix also covers all keys below it.
             let (key, traits): ([UInt8], CommandTraits) = (command.key, command.traits)
             if traits.contains(.writes), !canWrite(key) { return denial("write", key) }

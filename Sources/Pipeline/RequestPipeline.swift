@@ -34,6 +34,7 @@ package final class RequestPipeline: Sendable {
     let forwardsByDefault: Bool
     package let work: OpenWork
     package let requeuer: Requeuer = Requeuer()
+    package let cursors: SharedScanCursors
     let clusterScans: AnswerGate = AnswerGate(ClusterScan.concurrentMax)
     let watchLimits: WatchLimits
     let historyPolls: HistoryPolls = HistoryPolls()
@@ -55,6 +56,7 @@ package final class RequestPipeline: Sendable {
     ) {
         (self.work, self.gateway, self.watchLimits) = (work, gateway, watchLimits)
         (self.host, self.group, self.routes, self.forwardsByDefault) = (host, group, routes, forwardsByDefault)
+        cursors = SharedScanCursors(startNanoseconds: host.nanoseconds)
         let peer: (any ClusterPeer)? = group ?? gateway
         waits = peer.map { WaitCoordinator(host, $0, group, routes) }
         historySignal?.connect { [weak self] in if let self { historyPolls.noteChanges($0, self) } }

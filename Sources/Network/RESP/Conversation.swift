@@ -105,6 +105,7 @@ public struct Conversation: Sendable {
     public let id: Int64
     package var login: RedisLogin
     package var scripts: (any ScriptStore)?
+    package var cursors: (any ScanCursorStore)?
     /// Seeds commands such as `SPOP`. The connection starts it at a random number.
     package var seed: UInt64 = 0
     package var subscriptions: Subscriptions = Subscriptions()
@@ -158,6 +159,9 @@ public struct Conversation: Sendable {
         let transaction = Transaction(get: database.storedKey(key), form: .transaction)
         return .take(transaction, nil, Reading(CommandPlan.firstResult, in: database))
     }
+
+    /// `nil` outside `MULTI`.
+    package var queued: (commands: Int, bytes: Int)? { transaction.map { ($0.commands.count, $0.bytes) } }
 
     /// Of what it keeps until a transaction is carried out.
     public var heldBytes: Int {
@@ -419,6 +423,9 @@ public struct Conversation: Sendable {
 
     /// Handles a command after `MULTI`. As in Redis, an invalid argument is reported by `EXEC`.
     private mutating func queue(_ request: Command.Request, of command: Command, _ words: [[UInt8]]) -> Turn {
+        if case .ask(let question) = request, let plan = question.keyspacePlan(in: database, cursors: cursors) {
+            return queue(.execute(plan), of: command, words)
+        }
         switch request {
         case .say(let answer) where command.name != "hello": return queue(answer)
         case .execute(let plan):

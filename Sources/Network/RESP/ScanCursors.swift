@@ -1,5 +1,11 @@
 package import Keyspace
 
+/// A node's `ScanCursors`, for use on any thread.
+package protocol ScanCursorStore: AnyObject, Sendable {
+    func keep(_ position: ScanCursors.Position) -> UInt64
+    func resume(_ cursor: UInt64) -> ScanCursors.Position?
+}
+
 /// Maps the numeric cursors of `SCAN` to positions.
 ///
 /// A scan in progress holds one entry, however long it is. A cursor also names its shard, so one whose entry was evicted

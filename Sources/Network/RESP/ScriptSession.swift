@@ -26,6 +26,7 @@ package final class ScriptSession {
     private let recorder: ScriptRecorder
     private let rights: Rights
     private let database: RedisDatabase
+    private let cursors: (any ScanCursorStore)?
     private let slot: Int?
     private let reportedTime: UInt64
     private var messages: [Reply] = []
@@ -35,8 +36,11 @@ package final class ScriptSession {
     private var denial: KvError?
 
     /// - Parameter reportedTime: the time from which the remaining TTL of a stored key counts.
-    package init(_ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64, seed: UInt64) {
-        self.seed = seed
+    package init(
+        _ call: ScriptCall, _ recorder: ScriptRecorder, rights: Rights, reportedTime: UInt64, seed: UInt64,
+        cursors: (any ScanCursorStore)? = nil
+    ) {
+        (self.seed, self.cursors) = (seed, cursors)
         (self.call, self.recorder, self.rights, self.reportedTime) = (call, recorder, rights, reportedTime)
         database = RedisDatabase.standalone.first { $0.prefix == call.keyPrefix } ?? .keyspace
         slot = call.hasSlot ? Slot.of(call.key) : nil
@@ -57,7 +61,10 @@ package final class ScriptSession {
         guard command.spec.accepts(wordCount: words.count) else {
             return .error("ERR Wrong number of args calling Redis command from script")
         }
-        guard command.group != "scripting", command.permission == .authenticated else { return Self.notAllowed }
+        // The permission for `DBSIZE` is checked with its plan.
+        guard command.group != "scripting", command.permission == .authenticated || command.name == "dbsize" else {
+            return Self.notAllowed
+        }
         seed &+= 1
         switch command.parse(words, in: database, scripts: nil, seed: seed) {
         case .say(let reply): return reply
@@ -69,7 +76,10 @@ package final class ScriptSession {
         case .ask(.keys(let pattern)): return try keys(matching: Glob(pattern))
         case .ask(.publish(let publication)): return try publish(publication)
         case .turn(.select(database)): return .ok
-        case .ask, .turn: return Self.notAllowed
+        case .ask(let question):
+            guard let plan = question.keyspacePlan(in: database, cursors: cursors) else { return Self.notAllowed }
+            return try execute(plan.commands, revealsExpiry: false, plan.reply)
+        case .turn: return Self.notAllowed
         }
     }
 

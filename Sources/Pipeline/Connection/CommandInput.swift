@@ -16,7 +16,7 @@ package struct CommandInput {
     private var chunksLeft: Int = 0
     package private(set) var backlogBytes: Int = 0
 
-    var heldBytes: Int { gets.reduce(backlogBytes + decoder.heldBytes) { $0 + $1.count } }
+    package var heldBytes: Int { gets.reduce(backlogBytes + decoder.heldBytes) { $0 + $1.count } }
     var isDecoderFull: Bool { decoder.heldBytes > Self.chunkBytes }
     package var needsAnotherTurn: Bool { chunksLeft == 0 && !backlog.isEmpty }
 

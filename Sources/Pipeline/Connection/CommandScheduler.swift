@@ -58,6 +58,7 @@ package final class CommandScheduler {
         (self.conversation, self.pipeline, self.caller) = (conversation, pipeline, caller)
         isProxy = conversation.isProxied
         queue = CommandQueue(isProxy: isProxy)
+        self.conversation.cursors = pipeline.cursors
     }
 
     package var isFull: Bool { replies.isFull || queue.payloadBytes + publications.payloadBytes >= Self.queueBytesMax }

@@ -55,7 +55,7 @@ final class ScriptRunner {
             }
             let session = ScriptSession(
                 call, recorder, rights: rights, reportedTime: time?.reportedTime(shardTime: rows.now) ?? rows.now,
-                seed: pipeline.host.nanoseconds)
+                seed: pipeline.host.nanoseconds, cursors: pipeline.cursors)
             return try session.finish(interpreter.run(call, host: session.execute))
         }
     }

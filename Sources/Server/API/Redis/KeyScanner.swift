@@ -5,7 +5,6 @@ internal import FlotillaRESP
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
-internal import Synchronization
 
 /// Commands that page through a database: all its shards on a proxy, and this group's shards in cluster mode.
 struct KeyScanner {
@@ -95,10 +94,12 @@ struct KeyScanner {
     func scan(_ cursor: UInt64, matching pattern: Glob?, count: Int, type: String?, charge: Charge) async throws
         -> RESPValue
     {
-        let start = cursor == 0 ? .init(shard: 0, after: []) : service.cursors.withLock { $0.resume(cursor) }
+        let start = cursor == 0 ? .init(shard: 0, after: []) : service.pipeline.cursors.resume(cursor)
         guard var position = start else { return .error("ERR the cursor is unknown to this node; begin again with 0") }
         var (found, left): ([RESPValue], Int) = ([], count)
         let shards = try await shards()
+        // A cursor from a transaction does not know the shard of its database.
+        if database.isStandalone { position.shard = shards[0] }
         while left > 0, let shard = shards.first(where: { $0 >= position.shard }) {
             let (last, prefix) = (
                 shard == position.shard ? position.after : [], database.storedKey(pattern?.prefix ?? [])
@@ -114,7 +115,8 @@ struct KeyScanner {
                 ? .init(shard: shard, after: page.keys.last ?? last)
                 : .init(shard: ShardID(clamping: shard.index + 1), after: [])
         }
-        let next = left > 0 ? 0 : service.cursors.withLock { [position] in $0.keep(position) }
+        let isComplete = left > 0 || database.isStandalone && position.shard != shards[0]
+        let next = isComplete ? 0 : service.pipeline.cursors.keep(position)
         return .array([.string("\(next)"), .array(found)])
     }
 

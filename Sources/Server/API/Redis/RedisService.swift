@@ -26,7 +26,6 @@ final class RedisService: Sendable {
     let passwordHash: PasswordHash?
     let scripts: ScriptCache = ScriptCache()
     let port: Mutex<Int> = Mutex(0)
-    let cursors: Mutex<ScanCursors> = Mutex(ScanCursors(seed: .random(in: .min ... .max)))
     let status: @Sendable () async throws -> NodeStatus
 
     /// Commands for other nodes are forwarded instead of redirected.
