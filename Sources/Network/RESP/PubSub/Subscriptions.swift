@@ -2,6 +2,8 @@ internal import FlotillaAuth
 
 /// The subscriptions of one connection.
 package struct Subscriptions: Sendable {
+    package typealias Counts = (channels: Int, patterns: Int, shardChannels: Int, bytes: Int)
+
     private static let countMax: Int = 32_768
     /// The memory of a subscription beside its name, here and in the node's table.
     private static let overheadBytes: Int = 192
@@ -15,8 +17,10 @@ package struct Subscriptions: Sendable {
     package var changed: [Topic] = []
     private(set) var heldBytes: Int = 0
     private var shardChannels: Int = 0
+    private var patterns: Int = 0
 
     package var isEmpty: Bool { topics.isEmpty }
+    package var counts: Counts { (topics.count - patterns - shardChannels, patterns, shardChannels, heldBytes) }
 
     mutating func subscribe(_ kind: Topic.Kind, _ names: [[UInt8]], rights: Rights?) -> RESPValue {
         guard let rights, names.allSatisfy({ Topic(kind, $0).isAllowed(by: rights) }) else {
@@ -52,6 +56,7 @@ package struct Subscriptions: Sendable {
         changed.append(topic)
         heldBytes += change * (topic.name.count + Self.overheadBytes)
         if topic.kind == .shardChannel { shardChannels += change }
+        if topic.kind == .pattern { patterns += change }
     }
 
     private func confirmation(_ action: String, _ kind: Topic.Kind, _ name: RESPValue) -> [RESPValue] {

@@ -39,6 +39,12 @@ final class FlowControl {
 
     var acceptsCommands: Bool { !scheduler.isFull && channel.isWritable }
 
+    var activity: RedisClients.Activity {
+        RedisClients.Activity(
+            isBlocked: scheduler.isWaitingForElement, isReading: isReading, inputBytes: scheduler.input.heldBytes,
+            outputBytes: unflushedBytes)
+    }
+
     func buffer(_ bytes: UnsafeRawBufferPointer) {
         progress.receivedBytes += bytes.count
         scheduler.input.append(bytes)

@@ -18,6 +18,10 @@ final class RedisClients: Sendable {
         var command = ""
         var version = 2
         var isSubscriber: Bool = false
+        var subscriptions: Subscriptions.Counts = (0, 0, 0, 0)
+        var queued: (commands: Int, bytes: Int)?
+        var isReadOnly: Bool = false
+        var activity: Activity = Activity()
         var database: Int = 0
         var user: String = RedisLogin.defaultUser
         let close: @Sendable () -> Void
@@ -25,6 +29,8 @@ final class RedisClients: Sendable {
         mutating func note(_ conversation: Conversation, at now: UInt64) {
             (heardAt, command, version) = (now, conversation.lastCommand, conversation.version)
             isSubscriber = !conversation.subscriptions.isEmpty
+            (subscriptions, queued) = (conversation.subscriptions.counts, conversation.queued)
+            isReadOnly = conversation.allowsFollowerReads
             (name, library) = (conversation.name, conversation.library)
             (user, database) = (conversation.login.userName, conversation.database.number)
         }
@@ -60,6 +66,8 @@ final class RedisClients: Sendable {
         }
     }
 
+    func update(_ activity: Activity, of id: Int64) { state.withLock { $0.clients[id]?.activity = activity } }
+
     func describe(_ id: Int64) -> (address: String, name: [UInt8]) {
         state.withLock { $0.clients[id].map { ($0.address, $0.name) } } ?? ("", [])
     }
@@ -69,7 +77,6 @@ final class RedisClients: Sendable {
     func end(_ id: Int64) { state.withLock { $0.clients[id] = nil } }
 
     func text(_ choice: ClientChoice, for own: Int64) -> String {
-        func word(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
         let now = HostClock.monotonic()
         var clients = state.withLock { $0.clients }
         switch choice {
@@ -80,12 +87,7 @@ final class RedisClients: Sendable {
             let meant = Set(ids)
             clients = clients.filter { meant.contains($0.key) }
         }
-        return clients.sorted { $0.key < $1.key }.map { id, client in
-            "id=\(id) addr=\(client.address) laddr=\(client.localAddress) name=\(word(client.name)) "
-                + "age=\((now - min(now, client.since)) / 1_000) idle=\((now - min(now, client.heardAt)) / 1_000) "
-                + "db=\(client.database) cmd=\(client.command) user=\(client.user) resp=\(client.version) "
-                + "lib-name=\(word(client.library.name)) lib-ver=\(word(client.library.version))\n"
-        }.joined()
+        return clients.sorted { $0.key < $1.key }.map { $1.info(id: $0, now: now) }.joined()
     }
 
     /// - Returns: what the one who asks hears, and whether its own connection is to end behind that.

@@ -17,6 +17,8 @@ extension RedisConnection: ConnectionDelegate {
         }
         switch task {
         case .query(let question):
+            // The commands of this turn are not recorded yet.
+            if case .clients = question { stateChanged(commands: 0) }
             return handler.immediateReply(to: question) ?? later { await handler.reply(to: question) }
         case .complete(let reply, let questions, let messages):
             return later { await handler.complete(reply, questions, messages) }

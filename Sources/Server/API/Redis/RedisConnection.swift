@@ -42,6 +42,7 @@ final class RedisConnection: ChannelDuplexHandler {
     private var lastInput: NIODeadline = .distantPast
     /// The gate does not count the connection as idle.
     private var isInUse: Bool = false
+    private var reportedActivity: RedisClients.Activity = RedisClients.Activity()
 
     init(_ service: RedisService, _ gate: ConnectionGate, _ channel: any Channel) {
         (self.service, self.gate, self.channel) = (service, gate, channel)
@@ -165,11 +166,18 @@ final class RedisConnection: ChannelDuplexHandler {
         // Admission compares this connection with others by the bytes that each holds.
         flow.update()
         if channel.isWritable { scheduler.startRound() }
+        reportActivity()
         if scheduler.isWaitingForElement, !exchange(&hasBlocked, with: true) { channel.limitUnacknowledgedTime() }
         if isInUse == (scheduler.replies.count == 0 && scheduler.conversation.subscriptions.isEmpty), let gateNumber {
             isInUse.toggle()
             if isInUse { gate.begin(gateNumber) } else { gate.end(gateNumber) }
         }
+    }
+
+    /// It rarely changes from turn to turn, so most turns take no lock.
+    private func reportActivity() {
+        guard case let activity = flow.activity, exchange(&reportedActivity, with: activity) != activity else { return }
+        service.meters.clients.update(activity, of: id)
     }
 
     private func write(_ context: ChannelHandlerContext) {
@@ -180,10 +188,11 @@ final class RedisConnection: ChannelDuplexHandler {
         let count = bytes.count
         let total = flow.beginWrite(count) < FlowControl.freeBytes ? charged : max(charged, count)
         budget.add(total - charged)
-        let bound = NIOLoopBound(flow, eventLoop: context.eventLoop)
+        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         context.writeAndFlush(wrapOutboundOut(channel.allocator.buffer(bytes: bytes))).whenComplete { [budget] _ in
             budget.remove(total)
-            bound.value.endWrite(count)
+            bound.value.flow.endWrite(count)
+            if !bound.value.isWorking { bound.value.reportActivity() }
         }
     }
 
