@@ -55,6 +55,7 @@ import redis_blocking_checks  # noqa: F401
 import redis_checks  # noqa: F401
 import redis_delivery_checks  # noqa: F401
 import redis_differential_checks  # noqa: F401
+import redis_extended_checks  # noqa: F401
 import redis_failover_checks  # noqa: F401
 import redis_import_checks  # noqa: F401
 import redis_lua_library_checks  # noqa: F401

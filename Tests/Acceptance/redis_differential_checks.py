@@ -77,10 +77,11 @@ SCRIPT = "redis.setresp(%d) return redis.pcall(unpack(ARGV))"
 
 
 class Generator(random.Random):
+    templates = TEMPLATES
     time = 20
 
     def command(self, kind):
-        template = self.choice(TEMPLATES["any" if self.random() < 0.05 else kind])
+        template = self.choice(self.templates["any" if self.random() < 0.05 else kind])
         template = re.sub(r"\[(.*?)]", lambda match: self.choice(["", match[1]]), template)
         return [str(word) for token in template.split() for word in self.expand(self.choice(token.split("|")), kind)]
 

@@ -8,6 +8,7 @@ import Keyspace
 public func testOneInput(_ start: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let start, count > 1 else { return 0 }
     let bytes = UnsafeBufferPointer(start: start, count: count)
+    if bytes.starts(with: "HYLL".utf8) { fuzzHyperLogLog(Array(bytes)) } else { fuzzCommands(Array(bytes[1...])) }
     let piece = Int(bytes[0]) + 1
     var decoder = CommandDecoder()
     var conversation = Conversation(id: 1, password: bytes[0] & 1 == 0 ? nil : [0x70], isProxied: bytes[0] & 2 == 0)
