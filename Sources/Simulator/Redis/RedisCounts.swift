@@ -17,6 +17,7 @@ package struct RedisCounts: Sendable, Codable {
         case wakeBatches = "batches of woken clients"
         case scriptBatches = "script batches"
         case largeRanks = "counts of large sorted sets"
+        case keyspaceReads = "keyspace reads in apply"
         case tooNew = "commands newer than the cluster"
         case overAllowance = "writes over their allowance"
         case closes = "closed connections"

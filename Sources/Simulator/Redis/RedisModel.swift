@@ -6,11 +6,11 @@ internal import Bytes
 struct RedisModel {
     static let null: [String] = ["nil"]
 
-    private var values: [String: [String]] = [:]
+    var values: [String: [String]] = [:]
     /// The number of entries that a stream's consumer group has received.
     private var delivered: [String: Int] = [:]
 
-    private subscript(key: String) -> [String] {
+    subscript(key: String) -> [String] {
         get { values[key] ?? [] }
         set { values[key] = newValue.isEmpty ? nil : newValue }
     }
@@ -23,6 +23,7 @@ struct RedisModel {
     mutating func execute(_ commands: [[String]]) -> [String] { commands.flatMap { execute(command: $0) } }
 
     private mutating func execute(command words: [String]) -> [String] {
+        if let reply = execute(standalone: words) { return reply }
         let key = words[1]
         switch words[0] {
         case "ECHO": return [key]

@@ -1,3 +1,4 @@
+internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import Keyspace
@@ -24,9 +25,10 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
     var hasWaited: Bool = false
     private var timerNumber: Int = 0
 
-    init(_ number: Int, _ frontEnd: FrontEnd, isProxy: Bool, seed: UInt64) {
+    init(_ number: Int, _ frontEnd: FrontEnd, isProxy: Bool, isStandalone: Bool, seed: UInt64) {
         (self.number, host) = (number, frontEnd.host)
-        var conversation = Conversation(id: Int64(number), password: nil, isProxied: isProxy)
+        var conversation = Conversation(
+            id: Int64(number), password: nil, isProxied: isProxy, isStandalone: isStandalone)
         conversation.seed = seed
         scheduler = CommandScheduler(conversation, frontEnd.pipeline, Caller(origin: .unknown))
         scheduler.delegate = self
@@ -35,6 +37,7 @@ final class SimulatedConnection: ConnectionDelegate, @unchecked Sendable {
         }
     }
 
+    var isStandalone: Bool { scheduler.conversation.database.isStandalone }
     var isReleased: Bool { scheduler.mailbox == nil }
 
     func close(discardingInput: Bool) {

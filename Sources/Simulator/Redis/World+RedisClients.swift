@@ -14,7 +14,7 @@ struct RedisClients {
 
 /// Redis clients that send pipelines to any node, and close their connections at any time.
 ///
-/// Their keys begin with `{r`. Each write holds its operation's ID as `<ID>`, which identifies it in the log.
+/// Their keys begin with `{r` or `{db`. Each write holds its operation's ID as `<ID>`, which identifies it in the log.
 extension World {
     private static let refusalCodes: [String] = ["CLUSTERDOWN", "TRYAGAIN", "OOM", "ERR"]
 
@@ -24,9 +24,12 @@ extension World {
         queue.schedule(.redis { try $0.runRedisClients() }, at: now + delay(knobs.isSlow ? 300 : 40))
         let open = redis.connections.filter { $0.state == .open && $0.host.isAlive && !$0.scheduler.isStopping }
         guard open.count >= 2 + 2 * knobs.clients, let connection = open.randomElement(using: &random) else {
-            return connect()
+            return connect(isStandalone: chance(12))
         }
-        if connection.outstanding.count < 3 {
+        if connection.isStandalone, connection.outstanding.count < 3 {
+            for _ in 0..<pick([1, 4]) { sendStandaloneCommand(on: connection) }
+            deliver(.max, on: connection)
+        } else if connection.outstanding.count < 3 {
             for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
             if chance(6), !knobs.isSlow { sendLeaseRenewals(on: connection) }
             if chance(3) { blockWorkers(beside: connection) }
@@ -42,23 +45,25 @@ extension World {
         after(delay(30), on: connection.host.index) { try $0.close(connection, onlyInput: isHalf) }
     }
 
-    private mutating func connect() {
+    private mutating func connect(isStandalone: Bool = false) {
         if initialVersion == .newest, chance(25), let gateway = groups[.controller].nodes.randomElement(using: &random)
         {
-            return connect(to: gateway, isProxy: true)
+            return connect(to: gateway, isProxy: true, isStandalone: isStandalone)
         }
         let gid = groups[Int.random(in: 1..<groups.count, using: &random)].gid
-        let isProxy = chance(70)
+        let isProxy = isStandalone || chance(70)
         guard let node = chance(isProxy ? 30 : 70) ? leader(of: gid) : groups[gid].nodes.randomElement(using: &random)
         else { return }
-        connect(to: node, isProxy: isProxy)
+        connect(to: node, isProxy: isProxy, isStandalone: isStandalone)
     }
 
-    private mutating func connect(to node: Int, isProxy: Bool) {
+    private mutating func connect(to node: Int, isProxy: Bool, isStandalone: Bool = false) {
         guard let frontEnd = frontEnd(of: node), frontEnd.pipeline.work.admitsClients
         else { return }
-        let connection = SimulatedConnection(redis.connections.count, frontEnd, isProxy: isProxy, seed: random.next())
-        note(node, "accepts Redis connection \(connection.number) in \(isProxy ? "proxy" : "cluster") mode")
+        let connection = SimulatedConnection(
+            redis.connections.count, frontEnd, isProxy: isProxy, isStandalone: isStandalone, seed: random.next())
+        let mode = isStandalone ? "standalone" : isProxy ? "proxy" : "cluster"
+        note(node, "accepts Redis connection \(connection.number) in \(mode) mode")
         if chance(40) { connection.send(["READONLY"], for: nil) }
         redis.connections.append(connection)
     }
@@ -120,8 +125,7 @@ extension World {
     }
 
     /// `@` stands for the hash tag. One tag has long keys.
-    private mutating func send(_ line: String, tag: String = "{r0}", isWrite: Bool, on connection: SimulatedConnection)
-    {
+    mutating func send(_ line: String, tag: String = "{r0}", isWrite: Bool, on connection: SimulatedConnection) {
         let id = redis.history.nextID
         let lines = isWrite && (!line.contains("<") || chance(10)) ? ["SET @t <\(id)>", line] : [line]
         let tag = tag == "{r2}" && !knobs.isSlow ? tag + String(repeating: "-", count: Limits.shortKeyBytesMax) : tag
@@ -207,7 +211,7 @@ extension World {
     /// Observes the first application of an entry. Returns false unless it holds commands of Redis clients.
     mutating func observeRedis(_ entry: Entry, _ reply: GroupReply, on node: Int) throws -> Bool {
         guard options.usesRedis, case .execute(let batch, let stamp)? = try? GroupCommand(encoded: entry.payload),
-            batch.first.key.starts(with: "{r".utf8)
+            batch.first.key.starts(with: "{r".utf8) || batch.first.key.starts(with: "{db".utf8)
         else { return false }
         if batch.count > 1 || !batch.traits.isDisjoint(with: [.typed, .guardsNext]), try activeVersion(node) < .v3 {
             try violate("entry \(entry.index) is newer than its group's cluster version")
@@ -242,6 +246,7 @@ extension World {
             guard let id = Self.operationID(in: batch[index]) else {
                 try violate("entry \(entry.index) matches no command")
             }
+            report.redis[.keyspaceReads] += batch[index].flattenedCommands.count { $0.traits.contains(.prefix) }
             note(node, "executes command \(id) at \(entry.index)")
             try redis.history.executed(id)
         }
