@@ -72,9 +72,9 @@ def controller_log(version):
     return log
 
 
-def typed(text):
+def typed(text, prefix_length=0):
     name, *words = text.split()
-    return encode(words[0], 33, name, len(words), *words, 0, 7, 0)
+    return encode(words[0], 33, name, len(words), *words, prefix_length, 7, 0)
 
 
 def typed_steps():
@@ -188,6 +188,13 @@ def group_log(version):
         # A long key, and a sorted set that a removal rebuilds.
         for text in [f"sadd {'k' * 600} a", "zremrangebyscore ranked 0 7"]:
             log.append((20, 17, 0, 0, 0, 1, typed(text)))
+        # The rows of standalone mode, and numbers that no host may change. Sessions keep the results.
+        commands = """rpush @l 1 2 3, hset @h1 f 9, hset @h2 f 4, flotilla.sort_ro 2 @l @h @l by h*->f desc,
+            flotilla.sort 3 @s @l @h @l get h*->f get # store @s, flotilla.scan @ @h1 2 * list, flotilla.dbsize @,
+            geoadd @g 13.36 38.11 a 15.08 37.5 b 180 -85 c, georadius @g -100 70 inf m storedist @d,
+            pfadd @p a b 0123456789abcdefg, pfmerge @q @p, pfcount @q, lcs @p @q idx, memory|usage @g"""
+        for text in commands.replace("@", "{db0}").split(","):
+            log.append((20, 17, 1, origin, session(), 0, 0, 1, typed(text, len("{db0}"))))
         # Watch history: trimmed by size and age, with a lapse, during a migration, after a forced command, discarded.
         log += [(41, 0, "used", 400, 600, 1, 0), (41, 1, "{t}", 2_400, 600, 1, 0)]
         log += [(20, 17, 0, 0, 0, 1, typed(text)) for text in ("sadd used watched", "flotilla.flush used")]
