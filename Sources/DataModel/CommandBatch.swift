@@ -32,6 +32,16 @@ public struct CommandBatch: Sendable, Equatable {
         if count < self.count { rest.removeLast(self.count - max(1, count)) }
     }
 
+    /// The number of leading transactions within the limits. A longer batch would not decode.
+    package var fittingCount: Int {
+        var (bytes, commands) = (first.payloadBytes, first.commands.count)
+        let fitting = rest.prefix(Self.countMax - 1).prefix { transaction in
+            (bytes, commands) = (bytes + transaction.payloadBytes, commands + transaction.commands.count)
+            return bytes <= Self.payloadBytesMax && commands <= Self.commandsMax
+        }
+        return 1 + fitting.count
+    }
+
     /// The number of transactions that produced a list of results.
     public func executedCount(results: Int) -> Int {
         var remaining: Int = results - first.commands.count

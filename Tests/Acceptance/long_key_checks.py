@@ -15,10 +15,11 @@ NAMES = [f"{number:/>{length}}" for length in (9, 505, 506, 507, 2_000) for numb
 NAMES += [f"{number:/>8192}" for number in range(150)]
 EXPECTED = {f"{{db0}}{name}": str(number) for number, name in enumerate(NAMES)}
 LONGEST = "{db0}" + NAMES[-1]
+FLAGS = ["--resp-standalone", "--resp-flush"]
 
 
 def three_engines(order):
-    cluster = Cluster("sqlite", groups=(100, 101, 102), replicas=1, controllers=1, shards=3, resp=["--resp-standalone"])
+    cluster = Cluster("lmdb", groups=(100, 101, 102), replicas=1, controllers=1, shards=3, resp=FLAGS)
     for node, engine in zip(cluster.nodes[1:], order, strict=True):
         node.engine = engine
     return cluster
@@ -58,6 +59,12 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
 
         archive = f"{cluster.path}/archive"
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
+        for node in cluster.nodes[1:]:
+            with Line(node.resp_port, 60) as line:
+                line.pipeline(*writes)
+                equal(len(line.ask("SCAN", 0, "COUNT", 1_000, "TYPE", "string")[2]) - 1, len(NAMES))
+                equal([line.ask("FLUSHDB"), line.ask("KEYS", "*")], [b"+OK", ("*",)])
+                equal(line.ask("SUBSCRIBE", f"__keyspace@0__:{NAMES[-1]}")[-1], b":1")
         stop(cluster.nodes)
         equal(cluster.run("snapshot", "get", archive, LONGEST).strip(), EXPECTED[LONGEST].encode())
         equal(restore(archive, restored.path, restored, "lmdb")[0], 0)

@@ -26,6 +26,17 @@ import Testing
         #expect(node.logged.map(\.count) == entries)
     }
 
+    @Test(arguments: [(200, 8_000, 1), (2_000, 1, 1), (20, 1, 1_000)])
+    func anOversizedBatchIsCutBeforeItIsLogged(count: Int, keyBytes: Int, steps: Int) throws {
+        let node = try TestNode()
+        let step = KeyStep([UInt8](repeating: 1, count: keyBytes), .delete())
+        let delete = Transaction(Array(repeating: step, count: steps))
+        let batch = CommandBatch(delete, rest: Array(repeating: delete, count: count - 1))
+        node.pipeline.execute(batch, for: Caller(origin: .unknown), forwards: false) { _ in }
+        #expect(try TestConnection(node).run("SET a 1") == ["OK"])
+        #expect((2..<count).contains(try #require(node.logged.first).count))
+    }
+
     @Test(arguments: ["RPUSH a 1", "EVAL GET,a 1 a", "MULTI|SET a 1|SADD a 1|EXEC"], [true, false])
     func newerCommandsAreNeitherLoggedNorForwarded(commands: String, isLeader: Bool) throws {
         let node = try TestNode(version: .v2)

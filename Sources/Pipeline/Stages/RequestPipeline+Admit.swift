@@ -26,7 +26,9 @@ extension RequestPipeline {
         if let message = request.session?.flaw { return KvError(.invalidArgument, message) }
         if let single = request.single { return single.validationError.map { KvError(.invalidArgument, $0) } }
         switch request.operation {
-        case .execute: return request.checkTransactions { $0.validationError.map { KvError(.invalidArgument, $0) } }
+        case .execute(let batch):
+            request.truncate(to: batch.fittingCount)
+            return request.checkTransactions { $0.validationError.map { KvError(.invalidArgument, $0) } }
         case .closeSession(_, let token) where token.count != SessionStamp.tokenBytes:
             return KvError(.invalidArgument, "a session token has \(SessionStamp.tokenBytes) bytes")
         default:
