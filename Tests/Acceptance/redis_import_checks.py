@@ -137,6 +137,13 @@ def redis_import_of_an_rdb_file_lists_keys_that_do_not_fit(engine):
             for flags, stored in (["--dry-run"], {}), (["--verify"], {"fits": "1"}):
                 equal(listed(run_import(cluster, port, *flags, code=1)), ["", "hash", "k" * 20, "list", "string"])
                 equal(cluster.contents(), stored)
+            execute(theirs, ["FLUSHALL"], ["SET", "brief", 1, "EX", 500])
+            equal(listed(run_import(cluster, port, "--verify", "--dry-run", "--timeout=600", code=2)), ["brief"])
+            notes = cluster.cli("kv", "import", "--from", f"redis://127.0.0.1:{port}", "--timeout=60")[2]
+            require("already has keys" in notes and "without --standalone" in notes, notes)
+            execute(theirs, ["REPLICAOF", "127.0.0.1", *free_ports(1)])
+            require("without its primary" in run_import(cluster, port, code=69), "a stale replica must be refused")
+        require("secret" not in cluster.cli("kv", "import", "valkey://:secret@localhost")[2], "a password was printed")
         require("cannot connect" in run_import(cluster, port, code=69), "a stopped server must be reported")
         with socket.create_server(("127.0.0.1", 0)) as silent:
             run_import(cluster, silent.getsockname()[1], "--timeout=0.2", code=69)

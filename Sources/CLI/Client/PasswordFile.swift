@@ -3,9 +3,9 @@ import Glibc
 
 /// A password on the first line of a file or pipe.
 package enum PasswordFile {
-    private static let bytesMax: Int = 512
+    package static func read(_ path: String) throws(ValidationError) -> [UInt8] { try read(path, bytesMax: 512) }
 
-    package static func read(_ path: String) throws(ValidationError) -> [UInt8] {
+    static func read(_ path: String, bytesMax: Int) throws(ValidationError) -> [UInt8] {
         guard let file: UnsafeMutablePointer<FILE> = fopen(path, "re") else {
             throw ValidationError("can't read the password in \(path): \(String(cString: strerror(errno)))")
         }

@@ -33,7 +33,7 @@ struct ImportCommand: AsyncParsableCommand {
     @OptionGroup(title: "Import from Redis") var redis: RedisImportOptions
 
     func validate() throws {
-        guard (file == nil) != (redis.from == nil), file.flatMap(RedisURL.scheme) == nil else {
+        guard (file == nil) != (redis.from == nil), file?.contains("://") != true else {
             throw ValidationError("Give either a file or --from redis://HOST:PORT.")
         }
         guard hex == nil || file != nil else { throw ValidationError("--hex and --no-hex apply only to a file.") }

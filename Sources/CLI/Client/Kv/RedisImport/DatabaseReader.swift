@@ -29,6 +29,8 @@ final class DatabaseReader {
     private static let compactEncodingFactor: Int = 4
     private static let pageBytes: Int = 2 << 20
     private static let pageItemsMax: Int = 8_192
+    /// Elements may suddenly become much larger, and Redis builds the whole reply in memory.
+    private static let valuePageItemsMax: Int = 1_024
     private static let pageGrowth: Int = 8
     /// 285,000 years. Longer TTLs are shortened, because their expiry could overflow.
     private static let ttlMillisecondsMax: Int = 1 << 53
@@ -74,7 +76,8 @@ final class DatabaseReader {
                     throw ImportError("its elements are too large; the limit is \(Limits.valueBytesMax) bytes each")
                 }
                 page.items = try cursor.advance(reply, count: count, now: now)
-                count = Self.count(after: count, bytes: SourceKey.bytes(of: page.items.joined()))
+                count = min(
+                    Self.valuePageItemsMax, Self.count(after: count, bytes: SourceKey.bytes(of: page.items.joined())))
                 try page.checkItems()
                 if !page.items.isEmpty { try await body(page) }
                 page.items = []

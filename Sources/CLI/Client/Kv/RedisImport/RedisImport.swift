@@ -38,6 +38,13 @@ struct RedisImport {
         try check(partitions)
         report.estimatedKeys = partitions.reduce(0) { $0 + UInt64($1.statistics["keys"] ?? 0) }
         let client = isDryRun && !options.verify ? nil : cluster.makeClient()
+        if report.estimatedKeys == 0 {
+            note("flotilla: warning: Redis reports no keys; check the URL and its database")
+        }
+        if !options.standalone, owners.isEmpty {
+            note("flotilla: without --standalone, clients in standalone Redis mode will not see these keys")
+        }
+        if !isDryRun, let client { await warnOfExistingKeys(in: client) }
         let passes = actions(with: client).enumerated().map { RedisImportPass($1, report: report, listsUnfit: $0 == 0) }
         do {
             defer { report.clearProgress() }
@@ -58,6 +65,15 @@ struct RedisImport {
         return passes.map { $0.counts }
     }
 
+    private func warnOfExistingKeys(in client: FlotillaClient) async {
+        let (start, end) = options.standalone ? ("{db", "{dc") : ("", "")
+        // The user may lack the permission to scan.
+        guard (try? await client.scan(start: start, end: end, limit: 1, keysOnly: true))?.isEmpty == false else {
+            return
+        }
+        note("flotilla: warning: the cluster already has keys; those that Redis lacks, such as drained queues, remain")
+    }
+
     private func actions(with client: FlotillaClient?) -> [RedisImportPass.Action] {
         guard let client else { return [.check] }
         let verify = RedisImportPass.Action.verify(client, ttlTolerance: cluster.deadline + Self.ttlSlack)
@@ -76,7 +92,9 @@ struct RedisImport {
                 "standalone mode has the databases 0 to \(RedisDatabase.standalone.count - 1), not \(last); "
                     + "move it with SWAPDB, or \(remedy)")
         }
-        if partitions.contains(where: { $0.statistics["subexpiry", default: 0] > 0 }) {
+        if partitions.contains(where: {
+            ($0.statistics["subexpiry"] ?? $0.statistics["keys_with_volatile_items"] ?? 0) > 0
+        }) {
             note("flotilla: warning: TTLs of hash fields are not supported; these fields will not expire")
         }
     }

@@ -6,6 +6,8 @@ internal import FlotillaTLS
 /// The options of `kv import --from`.
 struct RedisImportOptions: ParsableArguments {
     private static let systemCAs: String = "/etc/ssl/certs/ca-certificates.crt"
+    /// Hosted services use long tokens as passwords.
+    private static let passwordBytesMax: Int = 16 << 10
 
     @Option(help: "The server, or any node of a cluster: redis://HOST[:PORT][/DATABASE], or rediss://… for TLS.")
     var from: String?
@@ -41,7 +43,8 @@ struct RedisImportOptions: ParsableArguments {
         let url = try RedisURL(from ?? "")
         guard url.usesTLS || !hasTLSFiles else { throw ValidationError("The --from-tls-… options need rediss://.") }
         let user = fromUser.map { Array($0.utf8) } ?? url.user
-        let password = try fromPasswordFile.map(PasswordFile.read) ?? url.password
+        let password =
+            try fromPasswordFile.map { try PasswordFile.read($0, bytesMax: Self.passwordBytesMax) } ?? url.password
         guard user == nil || password != nil else { throw ValidationError("A Redis user needs --from-password-file.") }
         return RedisSource(
             url: url, credentials: [user, password].compactMap { $0 }, security: url.usesTLS ? try tls() : .plaintext,

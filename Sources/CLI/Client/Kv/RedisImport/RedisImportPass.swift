@@ -73,7 +73,11 @@ final class RedisImportPass {
             if let complete, items > 0 { return try await finish(complete, digest) }
             counts.expired += 1
         } catch let error as ImportError {
-            if error == .changed { try fail(key.name) } else { try skip(key.name, cause: error.cause) }
+            var cause = error.cause
+            if case .copy = action, items > 0 {
+                cause += "; its partial copy, which replaced any older value, is deleted"
+            }
+            if error == .changed { try fail(key.name) } else { try skip(key.name, cause: cause) }
         }
         // An incomplete copy must not look like an imported key.
         if case .copy(let client) = action, items > 0 {

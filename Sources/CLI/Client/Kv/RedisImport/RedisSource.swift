@@ -44,6 +44,11 @@ struct RedisSource {
         var partitions = [Partition]()
         for address in slotOwners.isEmpty ? [url.address] : Set(slotOwners.values) {
             let info = try await Self.info(connect(to: address))
+            guard info["loading"] != "1", info["master_link_status"] != "down" else {
+                throw RedisSourceError(
+                    "Redis at \(address) is loading, or is a replica without its primary; wait, or name the primary",
+                    isUnavailable: true)
+            }
             let used = info.keys.compactMap { $0.hasPrefix("db") ? UInt32($0.dropFirst(2)).map(Int.init) : nil }
             for database in url.database.map({ [$0] }) ?? (used.isEmpty ? [0] : used.sorted()) {
                 let fields = Self.fields(info["db\(database)"]?.split(separator: ",") ?? [], separator: "=")

@@ -6,6 +6,8 @@ internal import Keyspace
 struct SourceKey: Sendable {
     /// The size of one write. Only a single item can be larger.
     static let partBytesMax: Int = 512 << 10
+    /// A key that expires this soon may already be gone from the cluster.
+    private static let expiryMargin: Duration = .seconds(2)
 
     let name: [UInt8]
     let storedName: [UInt8]
@@ -63,9 +65,9 @@ struct SourceKey: Sendable {
 
     /// Whether the stored key has this type and TTL, and a value with this digest.
     ///
-    /// - Parameter tolerance: for the TTL. A key that expires within it may already be gone.
+    /// - Parameter tolerance: for the TTL.
     func matches(_ expected: ValueDigest, in client: FlotillaClient, tolerance: Duration) async throws -> Bool {
-        var mayBeGone: Bool { ttl.map { $0 <= tolerance } ?? false }
+        var mayBeGone: Bool { ttl.map { $0 <= Self.expiryMargin } ?? false }
         let outcome = try await client.transactOnAnyType(KvTransaction([KeyStep(storedName, .read)]))
         guard let result = outcome.answers.first, let header = result.header else { return mayBeGone }
         guard header.type == type, (header.expiry == nil) == (expiry == nil) else { return false }
