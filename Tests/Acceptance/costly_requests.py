@@ -185,14 +185,24 @@ def bulk_arguments(_, follower):
 CASES = [
     multi_of_large_scripts, script_on_expiring_keys, read_only_scripts_on_a_busy_key, abandoned_reads,
     reads_through_a_follower, script_on_similar_strings, large_replies, large_write, large_transaction, long_script,
-    large_copy, bulk_arguments, bulk_sorted_set, bulk_list,
+    large_copy, bulk_arguments,
 ]
+
+
+def require_no_election(cluster, cases):
+    before = term(cluster)
+    for case in cases:
+        case(cluster.leader(100), follower_of(cluster, 100))
+        require(term(cluster) == before, f"{case.__name__} caused an election")
 
 
 @check(["mixed"], alone="other checks could cause an election")
 def costly_requests_complete_without_an_election(engine):
     with loaded_group(engine) as cluster:
-        before = term(cluster)
-        for case in CASES:
-            case(cluster.leader(100), follower_of(cluster, 100))
-            require(term(cluster) == before, f"{case.__name__} caused an election")
+        require_no_election(cluster, CASES)
+
+
+@check(["mixed"], alone="other checks could cause an election")
+def bulk_commands_on_large_elements_complete_without_an_election(engine):
+    with one_group(engine).up() as cluster:
+        require_no_election(cluster, [bulk_sorted_set, bulk_list])

@@ -4,10 +4,12 @@
 FULL_ONLY = {
     # Long.
     "a_measured_move_loses_no_operation",
+    "bulk_commands_on_large_elements_complete_without_an_election",
     "deployment_guide_runs_on_three_hosts",
     "deployment_guide_supports_security_and_dashboard_pages",
     "every_missing_or_truncated_file_gives_all_data_or_a_clear_error",
     "package_tarball_runs_without_swift_or_engine_libraries",
+    "sidekiq_finishes_every_job_after_an_import_from_redis",
     "sidekiq_keeps_every_job_through_a_crash_and_a_migration",
     "whatever_is_lost_in_a_move_it_ends_with_one_owner_and_all_writes",
     # In a browser. The standard run keeps a_browser_shows_keys_and_never_runs_them.

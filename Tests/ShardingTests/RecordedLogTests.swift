@@ -25,7 +25,8 @@ import Testing
     }
 
     /// The log was captured from a server. Its session rows hold the replies, so the hashes cover those too.
-    @Test func everyRedisCommandProducesItsRecordedHash() throws { try replay("redis", 3) }
+    @Test(arguments: 3...newest)
+    func everyRedisCommandProducesItsRecordedHash(version: UInt32) throws { try replay("redis", version) }
 
     private func replay(_ role: String, _ version: UInt32) throws {
         let recorded = try Self.lines(role, version)

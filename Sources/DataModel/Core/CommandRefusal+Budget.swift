@@ -30,6 +30,7 @@ extension CommandRefusal {
         case "zrangebyscore", "zrevrangebyscore", "zrangebylex", "zrevrangebylex": "read it in pages with LIMIT"
         case "xrange", "xrevrange", "xread", "xreadgroup": "read it in pages with COUNT"
         case "hgetall", "hkeys", "hvals": "read it in pages with HSCAN"
+        case "flotilla.scan", "flotilla.dbsize": "send SCAN, KEYS and DBSIZE outside MULTI and scripts"
         case "smembers": "read it in pages with SSCAN"
         case "lpop", "rpop", "lmpop", "blmpop", "spop", "zpopmin", "zpopmax", "zmpop", "bzmpop": "use a smaller count"
         case "ltrim": "trim it in several steps"

@@ -95,7 +95,11 @@ public final class ScriptRecorder {
         var results: [CommandResult] = []
         let transaction = Transaction(commands)
         if !transaction.isRead { mayHaveWritten = true }
-        _ = try transaction.run(on: &rows, into: &results, limitsResults: true)
+        do {
+            _ = try transaction.run(on: &rows, into: &results, limitsResults: true)
+        } catch let refusal as CommandRefusal where refusal != .tooLarge {
+            throw refusal.withRemedy(for: commands[0], isAlone: true)
+        }
         let expiry: ClosedRange<UInt64>? =
             revealsExpiry ? try acceptedExpiries(results.first?.header?.expiry, of: commands[0].key) : nil
         let step: ScriptEffects.Step = ScriptEffects.Step(

@@ -66,7 +66,7 @@ public struct CollectionPage: Sendable, Equatable {
 
     private static func read(_ call: Call) throws -> Reply {
         let (key, cursor, limit): ([UInt8], [UInt8], Int) = (try call.next(), try call.next(), try call.integer())
-        guard cursor.count <= Limits.keyBytesMax, let record = try call.record(key),
+        guard cursor.count <= Limits.shortKeyBytesMax, let record = try call.record(key),
             let value = try open(key, as: record.type, call)
         else { return .null }
         var items: [Item] = cursor.isEmpty ? (value as? StreamValue).map { [$0.stateItem] } ?? [] : []

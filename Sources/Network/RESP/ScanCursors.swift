@@ -23,9 +23,9 @@ package struct ScanCursors: Sendable {
     private static let usedMax: Int = 4_096
     private static let shardBits: UInt64 = 11
 
-    private var unused: [UInt64: [UInt8]] = [:]
+    private var unused: Table = Table()
     /// Kept for clients that repeat a call.
-    private var used: [UInt64: [UInt8]] = [:]
+    private var used: Table = Table()
     private var serials: Range<UInt64>
 
     /// - Parameter seed: tells this process's cursors from those of others. All cursors fit into a double.
@@ -37,25 +37,36 @@ package struct ScanCursors: Sendable {
     package mutating func keep(_ position: Position) -> UInt64 {
         let cursor: UInt64 = serials.upperBound << Self.shardBits | UInt64(position.shard.index)
         serials = serials.lowerBound..<serials.upperBound + 1
-        Self.evict(from: &unused, limit: Self.countMax, for: position.after)
-        unused[cursor] = position.after
+        unused.insert(position.after, for: cursor, countMax: Self.countMax)
         return cursor
     }
 
     /// Returns `nil` for a cursor that this process did not issue.
     package mutating func resume(_ cursor: UInt64) -> Position? {
         guard serials.contains(cursor >> Self.shardBits) else { return nil }
-        if let key = unused.removeValue(forKey: cursor) {
-            Self.evict(from: &used, limit: Self.usedMax, for: key)
-            used[cursor] = key
-        }
-        return Position(shard: ShardID(clamping: Int(cursor % (1 << Self.shardBits))), after: used[cursor] ?? [])
+        if let key = unused.remove(cursor) { used.insert(key, for: cursor, countMax: Self.usedMax) }
+        return Position(shard: ShardID(clamping: Int(cursor % (1 << Self.shardBits))), after: used.keys[cursor] ?? [])
     }
 
-    private static func evict(from table: inout [UInt64: [UInt8]], limit: Int, for key: [UInt8]) {
-        // Keeps the table's size in bytes about the same with long keys.
-        let limit = limit / (1 + key.count / 512)
-        guard table.count >= limit else { return }
-        for cursor in table.keys.sorted().prefix(limit / 4) { table[cursor] = nil }
+    private struct Table: Sendable {
+        private static let bytesMax: Int = 8 << 20
+
+        private(set) var keys: [UInt64: [UInt8]] = [:]
+        private var bytes: Int = 0
+
+        /// A full table loses its oldest quarter.
+        mutating func insert(_ key: [UInt8], for cursor: UInt64, countMax: Int) {
+            if keys.count >= countMax || bytes >= Self.bytesMax {
+                for old in keys.keys.sorted().prefix(keys.count / 4) { _ = remove(old) }
+            }
+            keys[cursor] = key
+            bytes += key.count
+        }
+
+        mutating func remove(_ cursor: UInt64) -> [UInt8]? {
+            let key = keys.removeValue(forKey: cursor)
+            bytes -= key?.count ?? 0
+            return key
+        }
     }
 }

@@ -36,7 +36,11 @@ extension RequestPipeline {
         }
         // The owner may run a build that cannot decode a newer command.
         let refusal =
-            request.backpressure ?? request.checkTransactions { $0.traits.contains(.typed) ? versionError($0) : nil }
+            request.backpressure
+            ?? request.checkTransactions {
+                $0.traits.contains(.typed) || $0.commands.count > Limits.smallTransactionStepsMax
+                    ? versionError($0) : nil
+            }
         guard refusal == nil, let body = encode(request) else { return done(.failed(refusal ?? .notForwardable)) }
         let subject: KvCall.Subject = request.batch.map { .key($0.first.key) } ?? .shard(request.shard ?? 0)
         host.forward(forwarded(body, to: subject, for: request), done: done)

@@ -117,7 +117,9 @@ extension GroupMachine {
                     trims?[index, default: []].append((key, expiry))
                 }
                 try setRow(shard, family, row.key, nil, at: index, in: &context)
-                (keysLeft, bytesLeft) = (keysLeft - 1, bytesLeft - (stored?.count ?? 0))
+                (keysLeft, bytesLeft) = (
+                    keysLeft - 1, bytesLeft - (stored?.count ?? 0) - RequestBudget.cost(ofKey: key)
+                )
                 guard keysLeft > 0, bytesLeft > 0 else { return }
             }
         }

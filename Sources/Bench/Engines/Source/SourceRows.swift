@@ -7,8 +7,8 @@ final class SourceRows: @unchecked Sendable {
     static let rowsFile: String = "rows"
     /// One `indexEntry` per row, and a last one for the end of the rows.
     static let indexFile: String = "index"
-    /// Leaves one byte for deriving a key that does not exist.
-    static let keyBytesMax: Int = EngineLimits.keyBytesMax - 1
+    /// Fits the LMDB library, which `--raw` calls, and leaves one byte for deriving a key that does not exist.
+    static let keyBytesMax: Int = 510
 
     private let rows: MappedFile
     private let index: MappedFile

@@ -98,7 +98,7 @@ private final class Clients: Sendable {
             case .put(let row), .readModifyWrite(let row): written += batch.set(0, row: row, version: random.next())
             case .insert(let row, let suffix):
                 written += batch.set(0, row: row, version: suffix)
-                let spare = EngineLimits.keyBytesMax - batch.puts[0].key.count
+                let spare = SourceRows.keyBytesMax + 1 - batch.puts[0].key.count
                 withUnsafeBytes(of: suffix) { batch.puts[0].key += $0.prefix(spare) }
             }
         } _: { _ in

@@ -1,5 +1,6 @@
 internal import FlotillaAuth
 internal import FlotillaDataModel
+internal import Keyspace
 
 extension Command {
     private static let flags: [String] = ["pubsub", "loading", "stale"]
@@ -16,6 +17,11 @@ extension Command {
             ]),
         ]
 
+    /// The channel of a key's notifications, which may be as long as the key.
+    private static func isKeyChannel(_ name: [UInt8]) -> Bool {
+        name.starts(with: "__keyspace@".utf8) && name.count <= "__keyspace@15__:".utf8.count + Limits.keyBytesMax
+    }
+
     private static func checkLength(_ names: [[UInt8]]) throws {
         guard names.allSatisfy({ $0.count <= Glob.bytesMax }) else {
             throw ReplyError("ERR a channel name or pattern has at most \(Glob.bytesMax) bytes")
@@ -30,7 +36,7 @@ extension Command {
                 "Starts subscriptions."
             ) { words in
                 let names = try words.rest()
-                try checkLength(names)
+                try checkLength(kind == .channel ? names.filter { !isKeyChannel($0) } : names)
                 return .turn(.subscribe(kind, names))
             },
             Command(
