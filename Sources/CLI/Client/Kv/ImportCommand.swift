@@ -26,14 +26,23 @@ struct ImportCommand: AsyncParsableCommand {
     private static let windowBytes: Int = 8 << 20
 
     @OptionGroup var cluster: ClusterOptions
-    @Argument(help: "The file; - reads standard input.", transform: ArgumentText.path) var file: String?
+    @Argument(help: "The file; - reads standard input.", transform: Self.path) var file: String?
     @Flag(help: "Only check the file, or list the Redis keys that do not fit.") var dryRun: Bool = false
     @Flag(inversion: .prefixedNo, help: "CSV keys and values are hexadecimal in rows without an encoding.") var hex:
         Bool?
     @OptionGroup(title: "Import from Redis") var redis: RedisImportOptions
 
+    /// A URL that may hold a password is left to `validate`, because a parser error would quote it.
+    @Sendable private static func path(_ argument: String) throws -> String {
+        mayHoldPassword(argument) ? argument : try ArgumentText.path(argument)
+    }
+
+    private static func mayHoldPassword(_ argument: String) -> Bool {
+        RedisURL.scheme(of: argument) != nil || argument.contains("://") && argument.contains("@")
+    }
+
     func validate() throws {
-        guard (file == nil) != (redis.from == nil), file?.contains("://") != true else {
+        guard (file == nil) != (redis.from == nil), file.map(Self.mayHoldPassword) != true else {
             throw ValidationError("Give either a file or --from redis://HOST:PORT.")
         }
         guard hex == nil || file != nil else { throw ValidationError("--hex and --no-hex apply only to a file.") }
