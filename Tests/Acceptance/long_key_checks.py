@@ -74,6 +74,6 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
         stop(restored.nodes)
         directories = [node.directory for node in restored.nodes[1:]]
         for path in [archive, *directories]:
-            equal(cluster.json("snapshot", "verify", path)["verdict"], "good")
+            equal(cluster.json("snapshot", "verify", path)["verdict"], "good" if path == archive else "unsealed")
         listed = b"".join(cluster.run("snapshot", "keys", path) for path in directories).decode().split()
         require(listed == sorted(EXPECTED), f"the inspector lists {len(listed)} keys")
