@@ -104,6 +104,8 @@ def redis_import_copies_verifies_and_moves_back(engine):
         execute(ours, ["RPUSH", "big:list", "stale"], ["SET", "set", "another type", "PX", DAY])
         summary = run_import(cluster, port, "--standalone", "--verify")
         equal((summary["imported"], summary["verified"], cluster.get("{db3}string")), (total, total, "three"))
+        require("is a Flotilla node" in run_import(cluster, cluster.nodes[1].resp_port, "--standalone", code=1),
+                "the cluster must not be its own source")
         require_same_data(ours, theirs)
         _, (_, entry, consumer, idle, deliveries) = ours.ask("XPENDING", "stream", "g", "-", "+", 9)
         equal((entry, consumer, round(int(idle[1:]) / DAY, 1), deliveries), (b"$1-0", b"$c", 1, b":7"))

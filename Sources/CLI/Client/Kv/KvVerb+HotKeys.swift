@@ -50,7 +50,9 @@ extension KvVerb {
                     ["KEY", "SHARD", "GROUP", "READS/S", "WRITES/S"],
                     found.map { gid, hot in
                         [
-                            String(decoding: TerminalText.escape(hot.key), as: UTF8.self),
+                            String(
+                                decoding: TerminalText.escape(Array(hot.key.prefix(Limits.shortKeyBytesMax))),
+                                as: UTF8.self) + (hot.key.count > Limits.shortKeyBytesMax ? "…" : ""),
                             "\(Slot.shard(of: hot.key, shardCount: map.shardCount))", "\(gid)",
                             "\(Int(hot.reads.rounded()))", "\(Int(hot.writes.rounded()))",
                         ]

@@ -44,6 +44,11 @@ struct RedisSource {
         var partitions = [Partition]()
         for address in slotOwners.isEmpty ? [url.address] : Set(slotOwners.values) {
             let info = try await Self.info(connect(to: address))
+            // Copying a large key onto itself would replace it by its first page.
+            guard info["flotilla_version"] == nil else {
+                throw RedisSourceError(
+                    "\(address) is a Flotilla node; name the Redis server, or copy between clusters with `kv export`")
+            }
             guard info["loading"] != "1", info["master_link_status"] != "down" else {
                 throw RedisSourceError(
                     "Redis at \(address) is loading, or is a replica without its primary; wait, or name the primary",
