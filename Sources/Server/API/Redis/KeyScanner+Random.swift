@@ -3,6 +3,9 @@ internal import FlotillaDataModel
 internal import Keyspace
 
 extension KeyScanner {
+    /// Bounds the pages that one call reads if keys are prefixes of each other.
+    private static let randomStepsMax: Int = 64
+
     /// Any key can be returned, but not with equal probability.
     func randomKey() async throws -> [UInt8]? {
         for shard in try await shards(includingFrozen: false).shuffled() {
@@ -22,7 +25,17 @@ extension KeyScanner {
             if let key = try await firstKey(from: prefix + [byte]) { return key[prefix.count] }
             return try await randomByte(from: lowest, through: byte - 1)
         }
-        while true {
+        // A binary search for the part of the first key that all later keys share.
+        func sharedLength(of first: [UInt8], atMost limit: Int) async throws -> Int {
+            var (low, high) = (prefix.count, limit)
+            while low < high {
+                let middle = (low + high + 1) / 2
+                let isShared = try await firstKey(from: successor(ofPrefix: Array(first.prefix(middle)))) == nil
+                (low, high) = isShared ? (middle, high) : (low, middle - 1)
+            }
+            return low
+        }
+        for _ in 0..<Self.randomStepsMax {
             let (keys, more) = try await page(shard, from: prefix, limit: Self.pageKeys, prefix: prefix)
             guard more else { return keys.randomElement() }
             if keys.first == prefix, Int.random(in: 0..<Self.pageKeys) == 0 { return prefix }
@@ -30,12 +43,14 @@ extension KeyScanner {
             // A large value can end the page after one key.
             if first == nil { first = try await firstKey(from: prefix + [0]) }
             guard let first else { return prefix }
-            let common = zip(first, keys.last ?? first).prefix { $0 == $1 }.map { $0.0 }
-            if common.count > prefix.count, try await firstKey(from: successor(ofPrefix: common)) == nil {
-                prefix = common
+            let common = try await sharedLength(
+                of: first, atMost: zip(first, keys.last ?? first).prefix { $0 == $1 }.count)
+            if common > prefix.count {
+                prefix = Array(first.prefix(common))
             } else {
                 prefix += [try await randomByte(from: first[prefix.count])]
             }
         }
+        return try await page(shard, from: prefix, limit: Self.pageKeys, prefix: prefix).keys.randomElement()
     }
 }
