@@ -9,7 +9,7 @@ public enum Limits {
     /// Of one request: a compare-and-set of the largest value with the largest value, and room for what goes with it.
     public static let requestBytesMax = 2 * valueBytesMax + (1 << 20)
     /// Steps of one transaction.
-    public static let transactionStepsMax = 131_072
+    public static let transactionStepsMax = 32_768
     /// More steps, or more keys in one command, need `ClusterFeature.bulkCommands`.
     package static let smallTransactionStepsMax: Int = 16_384
     /// Keys and values in one transaction, as it is sent.

@@ -10,6 +10,8 @@ extension KvError {
         .unavailable, "a controller node stores no keys; use a group node, or set `forward` in the request")
     static let diskFull: KvError = KvError(
         .noSpace, "a replica's disk is nearly full, and this write does not fit; delete keys or free disk space")
+    static let deleteTooLarge: KvError = KvError(
+        .noSpace, "a replica's disk is nearly full, and this delete does not fit; delete at most 60 keys per request")
     static let diskBusy: KvError = KvError(
         .busy, "disk space is low, and other writes are in flight; retry later", retryAfterMilliseconds: 20)
     static let notForwardable: KvError = KvError(

@@ -1,13 +1,16 @@
 """Keys of up to 8 KiB in every API and tool."""
 
+import random
 from urllib.parse import quote
 
 from checks import check
 from dashboard_checks import Dashboard
+from full_disk_checks import SLOW
 from harness import MIXED, Cluster, require
 from redis_checks import Line
 from redis_mode_checks import equal
 from restore_checks import restore, stop
+from small_disks import small_disks
 from watch_checks import watching
 
 # They share long prefixes, and fill more than one scan page.
@@ -30,6 +33,7 @@ def verify(cluster):
     require(scanned == sorted(EXPECTED.items()), f"the scan differs; it has {len(scanned)} keys")
     with Line(cluster.nodes[1].resp_port, 60) as line:
         equal(line.ask("MGET", *NAMES), ("*", *(b"$%d" % number for number in range(len(NAMES)))))
+        require(line.ask("RANDOMKEY")[1:].decode() in NAMES, "RANDOMKEY returns an unknown key")
         equal([len(line.ask("KEYS", "*")) - 1, line.ask("EXPIRETIME", NAMES[-1])], [len(NAMES), b":4000000000"])
 
 
@@ -77,3 +81,18 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
             equal(cluster.json("snapshot", "verify", path)["verdict"], "good" if path == archive else "unsealed")
         listed = b"".join(cluster.run("snapshot", "keys", path) for path in directories).decode().split()
         require(listed == sorted(EXPECTED), f"the inspector lists {len(listed)} keys")
+
+
+@check(["lmdb"], slow=SLOW)
+def full_disk_is_freed_by_deleting_long_keys(engine):
+    with small_disks(engine, [150]) as disks:
+        draw, keys = random.Random(1), []
+        for _ in range(2_000):
+            keys += [b"{a}" + draw.randbytes(8_180) for _ in range(20)]
+            if not all(disks.offer([("SET", key, "v", "EX", 9_999) for key in keys[-20:]])):
+                break
+        draw.shuffle(keys)
+        require(b"at most 60 keys" in disks.line.ask("DEL", *keys[:1_900]), "a delete that cannot fit must be refused")
+        disks.run([("DEL", *keys[start : start + 60]) for start in range(0, len(keys), 60)])
+        equal(disks.line.ask("DBSIZE"), b":0")
+        disks.require_recovery(5)

@@ -212,7 +212,7 @@ import Wire
         }
         #expect(try frame(1_000).withUnsafeBytes { try KvFrames.requests(in: $0) }.unknown.count == 1)
         #expect(throws: CodingError.self) {
-            try frame(2 * Limits.transactionStepsMax + 1).withUnsafeBytes { try KvFrames.requests(in: $0) }
+            try frame(200_000).withUnsafeBytes { try KvFrames.requests(in: $0) }
         }
     }
 

@@ -105,6 +105,21 @@ import Testing
         #expect(try bench.reader.get(long, shardCount: 1).get() == [1])
     }
 
+    @Test(arguments: [GroupCommand.passTime, .clear(0, after: [])])
+    func oneEntryRemovesFewLongKeys(command: GroupCommand) throws {
+        let bench = try MachineBench.finalized()
+        try bench.run(.activateVersion(VersionActivation(.v4, prepared: activationOfVersion3.prepared)))
+        let steps = (0..<100).map {
+            KeyStep(bytes("{t}\($0)") + repeatElement(1, count: 8_000), .set(value: [], .lasts(5)))
+        }
+        try bench.run(.execute(CommandBatch(Transaction(steps)), nil))
+        bench.now += 10
+        #expect(try bench.run(command) != .cleared(through: nil))
+        #expect(try bench.rowCount(KeyRows.user) == 30)
+        try bench.run(command)
+        #expect(try bench.rowCount(KeyRows.user) == 0)
+    }
+
     @Test func aPrefixStepIsBoundedByTheSizeOfItsKeys() throws {
         let tail = [UInt8](repeating: 1, count: 8_000)
         try run((0..<500).map { KeyStep(bytes("{t}\($0)") + tail, .set(value: [])) })

@@ -66,6 +66,7 @@ import Testing
 
     @Test mutating func deletesAreThrottledButNeverRefused() {
         measure([SpaceReport(.deletesOnly, budgetBytes: 0, applied: 1)])
+        #expect(verdict(17 << 20, .delete) == .refused)
         #expect(verdict(16 << 20, .delete) == .admitted)
         ledger.reserve(16 << 20)
         #expect(verdict(1, .delete) == .retry)

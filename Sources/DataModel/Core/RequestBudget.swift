@@ -46,7 +46,7 @@ public final class RequestBudget {
     }
 
     /// Counts of keys bound the size of short keys, so only the rest of a long key is charged.
-    package static func cost(ofKey key: [UInt8]) -> Int { max(0, key.count - Limits.shortKeyBytesMax) }
+    package static func cost(ofKey key: some Collection<UInt8>) -> Int { max(0, key.count - Limits.shortKeyBytesMax) }
 
     var cost: Int { recordBytes + work + merged + maintenance }
     var isExceeded: Bool { work > workMax || merged > Self.readWorkMax || memory > Self.memoryMax }

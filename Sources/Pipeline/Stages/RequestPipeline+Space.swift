@@ -21,6 +21,7 @@ extension RequestPipeline {
             while count < expansions?.count ?? batch.count {
                 let transaction = batch[count]
                 size.addLogged(transaction)
+                if !transaction.traits.contains(.addsData) { size.addLongKeys(deletedBy: transaction) }
                 if let expansions { size.add(expansions[count]) }
                 if kind != .addition { kind = max(kind, WriteKind(transaction)) }
                 verdict = ledger.verdict(on: size, kind)
@@ -30,7 +31,10 @@ extension RequestPipeline {
             ledger.reserve(request.reservedBytes)
             return ledger.allowance
         }
-        guard count > 0 else { throw !group.isLeader ? group.notLeader() : verdict == .retry ? .diskBusy : .diskFull }
+        guard count > 0 else {
+            guard group.isLeader else { throw group.notLeader() }
+            throw verdict == .retry ? .diskBusy : WriteKind(batch.first) == .delete ? .deleteTooLarge : .diskFull
+        }
         var admitted = batch
         if count < batch.count {
             admitted.truncate(to: count)

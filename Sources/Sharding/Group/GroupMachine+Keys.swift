@@ -163,23 +163,42 @@ extension GroupMachine {
         }
         guard let family = context.families[ShardRecord.family(shard)] else { return .cleared(through: nil) }
         let lower = last.isEmpty ? [KeyRows.user] : KeyRows.userKey(last) + [0]
-        let rows = try context.scan(
-            family, lower: lower, upper: [KeyRows.user + 1], limit: Self.keysEndedAtOnce, reading: .keys)
+        var budget = RowBudget(rows: Self.keysEndedAtOnce, bytes: 0)
+        let rows = try Self.rowsToDelete(
+            from: lower, to: [KeyRows.user + 1], keyOffset: 1, in: family, within: &budget, context)
         // How much is deleted hangs on it: rows say it, which all replicas have, and not `hasEnds`.
         let hasElements: Bool = try mayHoldCollections(shard, family, in: context)
         let isLookedUp = try hasEndRow(family, in: context) || shards[shard]?.tracking != nil || hasElements
         var bytes = 0
         for row in rows {
             if plant == .notesNoClears {
-                context.delete(family, row.key)
+                context.delete(family, row)
                 continue
             }
-            let (key, stored) = (Array(row.key.dropFirst()), try isLookedUp ? context.get(family, row.key) : nil)
+            let (key, stored) = (Array(row.dropFirst()), try isLookedUp ? context.get(family, row) : nil)
             try store(key, nil, over: stored, of: shard, in: family, at: index, &context)
-            bytes += (stored?.count ?? 0) + RequestBudget.cost(ofKey: key)
+            bytes += stored?.count ?? 0
             if bytes > Self.clearedBytesMax { return .cleared(through: key) }
         }
-        return .cleared(through: rows.count < Self.keysEndedAtOnce ? nil : rows.last.map { Array($0.key.dropFirst()) })
+        let isComplete = rows.count < Self.keysEndedAtOnce && budget.longKeyBytes > 0
+        return .cleared(through: isComplete ? nil : rows.last.map { Array($0.dropFirst()) })
+    }
+
+    /// The first row keys of a range, in which user keys begin at `keyOffset`. It deducts only their long keys.
+    @inline(never)
+    static func rowsToDelete(
+        from lower: [UInt8], to upper: [UInt8], keyOffset: Int, in family: FamilyID, within budget: inout RowBudget,
+        _ context: ApplyContext
+    ) throws(EngineError) -> [[UInt8]] {
+        // An expiry row is read with its checksum, while a record may be large.
+        let next = try context.storage.rows(
+            family, lower: lower, upper: upper, reverse: false, reading: lower.first == KeyRows.user ? .keys : .pairs)
+        var keys: [[UInt8]] = []
+        while keys.count < budget.rows, budget.longKeyBytes > 0, let row = try next() {
+            keys.append(row.key)
+            budget.longKeyBytes -= RequestBudget.cost(ofKey: row.key.dropFirst(keyOffset))
+        }
+        return keys
     }
 
     // MARK: - Keys that end
@@ -208,11 +227,12 @@ extension GroupMachine {
         else { return }
         let now = plant == .endsKeysEarly ? now.addingClamped(200) : now
         let upper = KeyRows.keyEndRow(now.addingClamped(1), [])
-        let ended = try context.scan(family, lower: [KeyRows.keyEnd], upper: upper, limit: budget.rows)
+        let ended = try Self.rowsToDelete(
+            from: [KeyRows.keyEnd], to: upper, keyOffset: 9, in: family, within: &budget, context)
         for row in ended where !budget.isSpent {
             budget.rows -= 1
-            let key = KeyRows.userKey(Array(row.key.dropFirst(9)))
-            try setRow(shard, family, row.key, nil, at: index, in: &context)
+            let key = KeyRows.userKey(Array(row.dropFirst(9)))
+            try setRow(shard, family, row, nil, at: index, in: &context)
             // The key's own row has the last word on when it ends.
             guard let record = try context.get(family, key), let end = KeyRows.end(ofRecord: record), end <= now
             else {
@@ -222,7 +242,6 @@ extension GroupMachine {
             recordDeletion(of: key.dropFirst(), row: record, in: shard, at: index)
             try discardElements(of: record, shard, family, at: index, &context)
             let userKey = Array(key.dropFirst())
-            budget.bytes -= RequestBudget.cost(ofKey: userKey)
             try setKey(userKey, nil, of: shard, in: family, at: index, &context)
             try recordChange(.expire, of: userKey, in: shard, at: index, &context)
             notifications.add("expired", .expired, userKey)

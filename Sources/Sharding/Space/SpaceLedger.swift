@@ -32,6 +32,8 @@ package struct SpaceLedger: Sendable {
     private static let stallTime: Milliseconds = 10_000
     /// Deletes that exceed the budget are admitted while less than this is in flight.
     private static let deleteBytesMax: Int = 4 << 20
+    /// A larger delete must fit the budget, because it could use up the recovery space.
+    private static let oneDeleteBytesMax: Int = 16 << 20
 
     private let id: ReplicaID
     private var voters: [ReplicaID] = []
@@ -107,6 +109,7 @@ package struct SpaceLedger: Sendable {
 
     package func verdict(on size: WriteSize, _ kind: WriteKind) -> Verdict {
         let isCovered = reserved + size.bytes <= reservedMax
+        if kind == .delete, size.bytes > max(budgetBytes, Self.oneDeleteBytesMax) { return .refused }
         if kind == .delete { return isCovered || bytesInFlight < Self.deleteBytesMax ? .admitted : .retry }
         guard kind == .readAndDelete || level <= (kind == .removal ? .removalsOnly : .normal), fitsAlone(size) else {
             return .refused

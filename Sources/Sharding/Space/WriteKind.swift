@@ -3,7 +3,7 @@ internal import Keyspace
 
 /// How a transaction affects disk space. A filling disk refuses the last kind first.
 package enum WriteKind: Sendable, Comparable {
-    /// It only deletes whole keys, and is never refused for lack of space.
+    /// It only deletes whole keys, and is refused for lack of space only if it is very large.
     case delete
     /// A small transaction or script that only reads and deletes whole keys. It needs space for its entry and its result.
     case readAndDelete

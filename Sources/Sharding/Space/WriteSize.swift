@@ -4,6 +4,8 @@ package import FlotillaDataModel
 public struct WriteSize: Sendable, Equatable {
     private static let rowOverhead: Int = 32
     private static let transactionOverhead: Int = 128
+    /// About 64 of the longest keys then make the largest delete that a full disk admits.
+    private static let longKeyFactor: Int = 31
 
     package private(set) var bytes: Int
     /// The size of its largest row or log entry.
@@ -31,6 +33,11 @@ public struct WriteSize: Sendable, Equatable {
     package mutating func addLogged(_ transaction: Transaction) {
         bytes += 2 * transaction.payloadBytes + Self.transactionOverhead
         rowBytes = max(rowBytes, Self.transactionOverhead) + transaction.payloadBytes
+    }
+
+    /// Deleting a long key rewrites many pages in LMDB. Only the leader's admission counts them.
+    package mutating func addLongKeys(deletedBy transaction: Transaction) {
+        for command in transaction.commands { bytes += Self.longKeyFactor * RequestBudget.cost(ofKey: command.key) }
     }
 
     package mutating func add(_ other: WriteSize) {

@@ -9,7 +9,7 @@ public enum KvFrames {
     public static let requestsMax = 8_192
 
     /// Steps of all transactions in one frame: each takes much more memory than the two bytes that it may have in there.
-    private static let stepsMax = 2 * Limits.transactionStepsMax
+    private static let stepsMax = 4 * Limits.transactionStepsMax
 
     /// What a frame of requests asks.
     public struct Requests: Sendable {
