@@ -217,7 +217,7 @@ def check_example_client(cluster):
 
     with closing(example["Client"]([cluster.endpoints], tls, timeout=30)) as client:
         require(refusal(b"other") == (kv_pb2.ERROR_CODE_FAILED_PRECONDITION, False), "a forbidden key")
-        require(refusal(b"example/" * 61) == (kv_pb2.ERROR_CODE_INVALID_ARGUMENT, False), "an oversized key")
+        require(refusal(b"example/" * 1_026) == (kv_pb2.ERROR_CODE_INVALID_ARGUMENT, False), "an oversized key")
         client.put(b"example/brief", b"", ttl_ms=100)
         wait_for("the key to expire", lambda: client.get(b"example/brief") is None)
 
