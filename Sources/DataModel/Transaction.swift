@@ -113,9 +113,11 @@ public final class Transaction: Sendable {
     /// Refuses a key length or a number of steps that needs a newer cluster version.
     package func sizeError(at active: ClusterVersion) -> KvError? {
         guard payloadBytes > Limits.shortKeyBytesMax else { return nil }
-        if !active.supports(.longKeys), hasLongKey { return .needsFinalize(.longKeys, active: active) }
-        if !active.supports(.bulkCommands), isBulk { return .needsFinalize(.bulkCommands, active: active) }
-        return nil
+        let isTooLong = !active.supports(.longKeys) && hasLongKey
+        guard isTooLong || !active.supports(.bulkCommands) && isBulk else { return nil }
+        // Clients and forwarding nodes would retry a failed precondition until their deadline.
+        let message = KvError.needsFinalize(isTooLong ? .longKeys : .bulkCommands, active: active).message
+        return KvError(.invalidArgument, message)
     }
 
     private var hasLongKey: Bool {

@@ -26,6 +26,13 @@ import Testing
         #expect(node.logged.map(\.count) == entries)
     }
 
+    @Test func aLongKeyIsRefusedForGoodBeforeVersion4() throws {
+        let node = try TestNode(version: .v3)
+        let key = [UInt8](repeating: 1, count: 481)
+        let refusals = errors(try node.request(KvRequest(id: 1, .write(key: key, .put(value: []), nil))))
+        #expect(refusals.map(\.code) == [.invalidArgument] && node.logged.isEmpty)
+    }
+
     @Test(arguments: [(200, 8_000, 1), (2_000, 1, 1), (20, 1, 1_000)])
     func anOversizedBatchIsCutBeforeItIsLogged(count: Int, keyBytes: Int, steps: Int) throws {
         let node = try TestNode()
