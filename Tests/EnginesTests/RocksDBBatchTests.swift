@@ -33,7 +33,7 @@
             batch.deleteRange(FamilyID(1), from: [4], to: nil)
             let bytes = filled(batch) { _ in 1 }
             let end = [UInt8](repeating: 0xff, count: EngineLimits.keyBytesMax + 1)
-            #expect(bytes == [0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0x0e, 1, 1, 4, 0x80, 4] + end)
+            #expect(bytes == [0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0x0e, 1, 1, 4, 0xc1, 0x40] + end)
         }
 
         @Test func itIsFilledAnewWhateverItHeld() {
