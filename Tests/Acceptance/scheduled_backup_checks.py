@@ -1,6 +1,7 @@
 """`flotilla backup schedule` and `flotilla init --from`."""
 
 import contextlib
+import glob
 import http.client
 import json
 import os
@@ -180,7 +181,10 @@ def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
             host.start(s3_environment(stalled.getsockname()[1]))
             cluster.run("backup", "schedule", "--to", f"{host.directory}/backups", "--timeout", "50")
             wait_schedule(cluster, "a backup after the restart", lambda state: state["backups"])
-            require(not list(Path(host.directory).glob("flotilla-staging-*")), "the staged files were left")
+            require(not Path(host.directory, "flotilla-staging-killed").exists(), "the staged files were left")
+            # The new location may have cancelled another upload. A later worker deletes its files once they are
+            # unlocked, and keeps an empty directory, which could be a new worker's.
+            wait_for("the staged files to be deleted", lambda: not glob.glob(f"{host.directory}/flotilla-staging-*/*"))
         finally:
             host.crash()
             subprocess.run(["umount", "--lazy", host.directory], check=True)
