@@ -34,11 +34,12 @@ extension RequestPipeline {
             self.reply(to: request, (request.isRead ? request.backpressure : nil).map { .failed($0) } ?? result)
             gate?.leave()
         }
-        // The owner may run a build that cannot decode a newer command.
+        // The owner may run a build that cannot decode a newer command. Its refusal after a lost attempt would also
+        // leave the outcome unknown.
         let refusal =
             request.backpressure
             ?? request.checkTransactions {
-                $0.traits.contains(.typed) || $0.commands.count > Limits.smallTransactionStepsMax
+                $0.traits.contains(.typed) || $0.sizeError(at: .v3) != nil
                     ? versionError($0) : nil
             }
         guard refusal == nil, let body = encode(request) else { return done(.failed(refusal ?? .notForwardable)) }
