@@ -56,7 +56,10 @@ extension RequestPipeline {
         }
         // A replica without a leader, such as a new one, may not know the cluster's version yet.
         if let group, !group.isLeader, case let outage = group.notLeader(), outage.code != .notLeader { return outage }
-        return transaction.versionError(at: group?.controllerVersion ?? oldest) == nil ? .activationPending : error
+        guard transaction.versionError(at: group?.controllerVersion ?? oldest) != nil else { return .activationPending }
+        // A proxy forwards a Redis command only once its own group has the version, so its retry will succeed.
+        let isNative = transaction.isStrict || transaction.form != .transaction
+        return isNative ? error : KvError(.failedPrecondition, error.message)
     }
 
     private func checkVersion(_ request: Request) -> KvError? {
