@@ -26,10 +26,27 @@ import Testing
         #expect(node.logged.map(\.count) == entries)
     }
 
-    @Test func aLongKeyIsRefusedForGoodBeforeVersion4() throws {
+    @Test(arguments: [ClusterVersion.v2, .v3])
+    func onlyAForwardingNodeRetriesALongKeyBeforeVersion4(version: ClusterVersion) throws {
+        let node = try TestNode(version: version)
+        let step = KeyStep([UInt8](repeating: 1, count: 481), .delete())
+        let requests = [
+            KvRequest(id: 1, .write(key: step.key, .delete, nil)),
+            KvRequest(id: 1, .transact(KvTransaction([step]), nil)), request(step),
+        ]
+        let refusals = errors(try requests.flatMap { try node.request($0) })
+        #expect(
+            refusals.map(\.code) == [.invalidArgument, .invalidArgument, .failedPrecondition] && node.logged.isEmpty)
+    }
+
+    @Test(arguments: ["PFADD,{a},1", "SET,{a}\(String(repeating: "x", count: 480)),1"])
+    func aScriptWithNewerEffectsIsNotRetried(source: String) throws {
         let node = try TestNode(version: .v3)
-        let key = [UInt8](repeating: 1, count: 481)
-        let refusals = errors(try node.request(KvRequest(id: 1, .write(key: key, .put(value: []), nil))))
+        node.isLeader = false
+        try TestConnection(node, isProxy: true).run("EVAL \(source) 1 {a}")
+        let forwarded = try #require(node.forwarded.first).request
+        (node.isLeader, node.forwarded) = (true, [])
+        let refusals = errors(try node.request(KvRequest(id: 1, config: 1, body: forwarded.attempt(in: nil))))
         #expect(refusals.map(\.code) == [.invalidArgument] && node.logged.isEmpty)
     }
 

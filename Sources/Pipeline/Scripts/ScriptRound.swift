@@ -58,8 +58,9 @@ final class ScriptRound {
 
     private func validated(_ effects: Transaction) throws -> Transaction {
         if let error = effects.validationError { throw CommandRefusal(message: error) }
-        if let error = pipeline.versionError(effects) { throw error }
-        return effects
+        guard let error = pipeline.versionError(effects) else { return effects }
+        // A forwarding node cannot check the effects, and would retry a failed precondition until its deadline.
+        throw error.code == .failedPrecondition ? KvError(.invalidArgument, error.message) : error
     }
 
     /// Runs the batch's later transactions until one fails or the round is full. The client sends the others again.

@@ -56,14 +56,15 @@ extension RequestPipeline {
         }
         // A replica without a leader, such as a new one, may not know the cluster's version yet.
         if let group, !group.isLeader, case let outage = group.notLeader(), outage.code != .notLeader { return outage }
-        guard transaction.versionError(at: group?.controllerVersion ?? oldest) != nil else { return .activationPending }
-        // A proxy forwards a Redis command only once its own group has the version, so its retry will succeed.
-        let isNative = transaction.isStrict || transaction.form != .transaction
-        return isNative ? error : KvError(.failedPrecondition, error.message)
+        return transaction.versionError(at: group?.controllerVersion ?? oldest) == nil ? .activationPending : error
     }
 
     private func checkVersion(_ request: Request) -> KvError? {
-        if let error = request.checkTransactions(versionError) { return error }
+        if let error = request.checkTransactions(versionError) {
+            // A node forwards a command only once its own group has the version, so its retry will succeed.
+            return request.isForwarded && error.code == .invalidArgument
+                ? KvError(.failedPrecondition, error.message) : error
+        }
         guard !supports(.commandBatches) else { return nil }
         request.truncate(to: 1)
         // Without collections, the released commands have the same effect.

@@ -58,6 +58,7 @@ extension RequestPipeline: KvHandler {
         let forwards: Bool = request.forward || forwardsByDefault && request.config == 0
         let decoded: Request = Request(operation, session: session, forwards: forwards, id: request.id, sink: sink)
         decoded.onBehalfOf = request.onBehalfOf
+        decoded.isForwarded = request.isForwarded
         decoded.isFollowerRead = request.followerRead
         if case .scan(let scan) = operation, scan.shards == [] { decoded.routing = .remote }
         return decoded
