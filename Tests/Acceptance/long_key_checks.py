@@ -1,6 +1,7 @@
 """Keys of up to 8 KiB in every API and tool."""
 
 import random
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 from checks import check
@@ -83,16 +84,32 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
         require(listed == sorted(EXPECTED), f"the inspector lists {len(listed)} keys")
 
 
+def fill_with_long_keys(disks):
+    draw, keys = random.Random(1), []
+    for _ in range(2_000):
+        keys += [b"{a}" + draw.randbytes(8_180) for _ in range(20)]
+        if not all(disks.offer([("SET", key, "v", "EX", 9_999) for key in keys[-20:]])):
+            break
+    draw.shuffle(keys)
+    return keys
+
+
 @check(["lmdb"], slow=SLOW)
 def full_disk_is_freed_by_deleting_long_keys(engine):
     with small_disks(engine, [150]) as disks:
-        draw, keys = random.Random(1), []
-        for _ in range(2_000):
-            keys += [b"{a}" + draw.randbytes(8_180) for _ in range(20)]
-            if not all(disks.offer([("SET", key, "v", "EX", 9_999) for key in keys[-20:]])):
-                break
-        draw.shuffle(keys)
+        keys = fill_with_long_keys(disks)
         require(b"at most 60 keys" in disks.line.ask("DEL", *keys[:1_900]), "a delete that cannot fit must be refused")
         disks.run([("DEL", *keys[start : start + 60]) for start in range(0, len(keys), 60)])
+        equal(disks.line.ask("DBSIZE"), b":0")
+        disks.require_recovery(5)
+
+
+@check(["lmdb"], slow=SLOW)
+def full_disk_is_freed_by_concurrent_prefix_deletes_of_long_keys(engine):
+    with small_disks(engine, [400]) as disks, ThreadPoolExecutor(16) as pool:
+        def delete(_):
+            disks.cluster.run("kv", "txn", "--timeout", "50", stdin=b"delete-all {a}\n" * 16)
+
+        list(pool.map(delete, fill_with_long_keys(disks)[::70]))
         equal(disks.line.ask("DBSIZE"), b":0")
         disks.require_recovery(5)

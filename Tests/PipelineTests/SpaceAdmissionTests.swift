@@ -63,6 +63,38 @@ import Testing
         #expect(try client.run(commands).last == "1")
     }
 
+    @Test func eachDeletedLongKeyIsChargedOnce() throws {
+        let (node, client) = try loaded()
+        let key = "{a}" + String(repeating: "x", count: 8_000)
+        func multi(_ commands: [String]) throws -> String? {
+            try node.reportSpace()
+            return try client.run("MULTI|\(commands.joined(separator: "|"))|EXEC").last
+        }
+        #expect(try multi((1...8).map { "HDEL \(key) \($0)|EXISTS \(key)\($0)" }) != "noSpace")
+        #expect(try multi(["SET {a}n 1"] + (1...8).map { "DEL \(key)\($0)" }) == "noSpace")
+    }
+
+    @Test func aSilentFlushWorksOnAFullDisk() throws {
+        let (node, client) = try loaded()
+        try node.reportSpace(.deletesOnly, budget: 0)
+        let flush = CommandBatch(Transaction([TypedCommand(.flushKey, [bytes("{a}l")])]))
+        node.pipeline.execute(flush, for: Caller(origin: .unknown), forwards: false) { _ in }
+        try node.settle()
+        #expect(try client.run("EXISTS {a}l") == ["0"])
+    }
+
+    @Test(arguments: [(1 << 20, 1), (1 << 30, 3)])
+    func rangeDeletesRunOneAtATimeWhileSpaceIsShort(budget: Int, concurrent: Int) throws {
+        let (node, client) = try loaded()
+        try node.reportSpace(budget: budget)
+        let delete = CommandBatch(Transaction([KeyStep(bytes("{a}"), .deleteAll(limit: 1))]))
+        let before = node.commits.count
+        for _ in 0..<3 { node.pipeline.execute(delete, for: Caller(origin: .unknown), forwards: false) { _ in } }
+        #expect(node.commits.count - before == concurrent)
+        try node.settle()
+        #expect(try client.run("EXISTS {a}l {a}e {a}s") == ["0"])
+    }
+
     @Test func aPipelineWaitsForTheNextMeasurement() throws {
         let (node, client) = try loaded()
         try client.run("SETRANGE {a}s 199999 x")

@@ -123,6 +123,9 @@ import Testing
     @Test func aPrefixStepIsBoundedByTheSizeOfItsKeys() throws {
         let tail = [UInt8](repeating: 1, count: 8_000)
         try run((0..<500).map { KeyStep(bytes("{t}\($0)") + tail, .set(value: [])) })
-        #expect((100...200).contains(try run([KeyStep(bytes("{t}"), .deleteAll(limit: 500))]).keys.count))
+        let step = KeyStep(bytes("{t}"), .deleteAll(limit: 500))
+        let execution = try run([step, step])
+        #expect((100...300).contains(execution.keys.count))
+        #expect(execution.outcome.answers == [.number(70), .number(1)])
     }
 }

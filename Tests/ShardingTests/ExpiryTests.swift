@@ -56,6 +56,19 @@ import Testing
         #expect(try group.record(of: "{k}2")?.end == start + expiry)
     }
 
+    @Test func oneEntryTrimsFewLongKeys() throws {
+        let group = try Group.finalized()
+        try group.run(.activateVersion(VersionActivation(.v4, prepared: activationOfVersion3.prepared)))
+        for number in 0..<50 {
+            let key = "\(number)" + String(repeating: "x", count: 8_000)
+            try propose(command(key, .set(value: [], .lasts(9_000))), to: group, at: 0, fast: 300_000)
+        }
+        for remaining in [15, 0] {
+            try propose(.passTime, to: group, at: 1_000)
+            #expect(try group.rowCount(KeyRows.padding) == remaining)
+        }
+    }
+
     @Test func renewalIsNotTrimmed() throws {
         let group = try Group.finalized()
         try propose(lock, to: group, at: 0, fast: 300_000)

@@ -11,6 +11,9 @@ public final class RequestBudget {
     public static let batchCostMax: Int = 2 << 20
     /// The work between two calls of the `Interruption`, in bytes.
     package static let interruptionInterval: Int = 256 << 10
+    /// The cost of the keys that one entry expires, flushes or deletes by range. Deleting a long key rewrites many
+    /// pages in LMDB, and they must fit on a full disk.
+    package static let deletedKeyCostMax: Int = 512 << 10
     static let rowOverhead: Int = 32
     /// Writes delay the whole group, while a read occupies only one reader thread.
     private static let loggedWorkMax: Int = 256 << 20

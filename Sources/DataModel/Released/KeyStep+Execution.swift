@@ -112,11 +112,17 @@ extension KeyStep {
     }
 
     private func deleteRange(from: [UInt8], to: [UInt8], limit: Int, on rows: inout RowView) throws -> CommandResult {
-        let pairs = try rows.scan(prefix: key, from: from, to: to, limit: limit)
-        for pair in pairs {
+        var cost = rows.keys.reduce(0) {
+            $0 + ($1.isChanged && $1.record == nil ? RequestBudget.cost(ofKey: $1.key) : 0)
+        }
+        var count: Int64 = 0
+        // Each step deletes at least one key, so a count of 0 means that the range is empty.
+        for pair in try rows.scan(prefix: key, from: from, to: to, limit: limit) {
             try rows.store(nil, at: pair.key)
             rows.notify("del", .generic, pair.key)
+            (count, cost) = (count + 1, cost + RequestBudget.cost(ofKey: pair.key))
+            if cost >= RequestBudget.deletedKeyCostMax { break }
         }
-        return .number(Int64(pairs.count))
+        return .number(count)
     }
 }

@@ -11,7 +11,7 @@ extension RequestPipeline {
         _ request: Request, to group: any GroupReplica, expansions: [WriteSize]? = nil, in submission: inout Submission
     ) -> Bool {
         let entry: [UInt8]
-        var returnsValues: Bool = false
+        var (returnsValues, deletesRange) = (false, false)
         switch request.operation {
         case .execute(let batch) where batch.first.traits.contains(.script):
             startScripts(of: request, in: group)
@@ -26,8 +26,11 @@ extension RequestPipeline {
                 return !error.code.isTransient
             }
             returnsValues = batch.traits.contains(.returnsValues)
+            deletesRange =
+                batch.traits.contains(.prefix)
+                && batch.first.commands.contains { $0.traits.contains([.prefix, .writes]) }
         case .closeSession(let shard, let token): entry = GroupCommand.closeSession(shard, token: token).proposal
-        case .clear(let shard, let key): entry = GroupCommand.clear(shard, after: key).proposal
+        case .clear(let shard, let key): (entry, deletesRange) = (GroupCommand.clear(shard, after: key).proposal, true)
         case .scan, .listSessions, .history: invariantFailure("a read reached the propose stage")
         }
         guard entry.count <= Limits.requestBytesMax else {
@@ -36,6 +39,11 @@ extension RequestPipeline {
             reply(to: request, .failed(KvError(.invalidArgument, message)))
             return true
         }
+        if deletesRange, group.space.withLedger({ $0.budgetBytes < SpaceReport.ampleBytes }) {
+            submit(&submission)
+            return propose(entry, through: rangeDeletes, for: request, to: group)
+        }
+        // The size of a result is unknown before it is produced, so only a few such writes run at once.
         request.holdsResultPlace = returnsValues && request.backpressure == nil && largeResults.tryEnter()
         guard returnsValues, !request.holdsResultPlace else {
             submission.entries.append(entry)
@@ -43,19 +51,20 @@ extension RequestPipeline {
             return true
         }
         submit(&submission)
-        return proposeWithLargeResult(entry, for: request, to: group)
+        return propose(entry, through: largeResults, for: request, to: group)
     }
 
-    /// The size of a result is unknown before it is produced, so only a few such writes run at once.
-    private func proposeWithLargeResult(_ entry: [UInt8], for request: Request, to group: any GroupReplica) -> Bool {
-        let place: AnswerGate.Place = largeResults.enter(entry.count) { [self] in
+    private func propose(_ entry: [UInt8], through gate: AnswerGate, for request: Request, to group: any GroupReplica)
+        -> Bool
+    {
+        let place = gate.enter(entry.count) { [self] in
             if let refusal = request.backpressure {
                 reply(to: request, .failed(refusal))
-                return largeResults.leave()
+                return gate.leave()
             }
             group.propose([entry], isUrgent: false) { _, result in
                 self.applied(request, result)
-                self.largeResults.leave()
+                gate.leave()
             }
         }
         if place == .none { reroute(request, after: .overloaded) }

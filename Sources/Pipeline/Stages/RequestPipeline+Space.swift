@@ -21,7 +21,7 @@ extension RequestPipeline {
             while count < expansions?.count ?? batch.count {
                 let transaction = batch[count]
                 size.addLogged(transaction)
-                if !transaction.traits.contains(.addsData) { size.addLongKeys(deletedBy: transaction) }
+                size.addLongKeys(deletedBy: transaction)
                 if let expansions { size.add(expansions[count]) }
                 if kind != .addition { kind = max(kind, WriteKind(transaction)) }
                 verdict = ledger.verdict(on: size, kind)

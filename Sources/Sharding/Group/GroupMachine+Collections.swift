@@ -13,8 +13,7 @@ extension GroupMachine {
 
         var rows: Int
         var bytes: Int
-        /// Deleting a long key rewrites many pages in LMDB, and they must fit on a full disk.
-        var longKeyBytes: Int = 512 << 10
+        var longKeyBytes: Int = RequestBudget.deletedKeyCostMax
 
         var isSpent: Bool { rows <= 0 || bytes <= 0 }
     }

@@ -117,9 +117,9 @@ extension GroupMachine {
                     trims?[index, default: []].append((key, expiry))
                 }
                 try setRow(shard, family, row.key, nil, at: index, in: &context)
-                (keysLeft, bytesLeft) = (
-                    keysLeft - 1, bytesLeft - (stored?.count ?? 0) - RequestBudget.cost(ofKey: key)
-                )
+                keysLeft -= 1
+                // A trim rewrites twice as many rows as an expiry, so it gets half as many long keys.
+                bytesLeft -= (stored?.count ?? 0) + 16 * RequestBudget.cost(ofKey: key)
                 guard keysLeft > 0, bytesLeft > 0 else { return }
             }
         }

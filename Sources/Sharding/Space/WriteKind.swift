@@ -29,8 +29,8 @@ extension Transaction {
     }
 
     private static func deletesKeys(_ command: any KeyCommand) -> Bool {
-        // The trait saves a slow cast.
-        switch command.traits.contains(.typed) ? nil : (command as? KeyStep)?.action {
+        if command.traits.contains(.typed) { return (command as? TypedCommand)?.spec === CommandSpec.flushKey }
+        return switch (command as? KeyStep)?.action {
         case .delete?, .deleteAll?, .deleteRange?: true
         default: false
         }

@@ -1,4 +1,5 @@
 package import FlotillaDataModel
+internal import Keyspace
 
 /// The disk space that a write needs. The accounting decides refusals in apply, so it is part of the log format.
 public struct WriteSize: Sendable, Equatable {
@@ -37,7 +38,13 @@ public struct WriteSize: Sendable, Equatable {
 
     /// Deleting a long key rewrites many pages in LMDB. Only the leader's admission counts them.
     package mutating func addLongKeys(deletedBy transaction: Transaction) {
-        for command in transaction.commands { bytes += Self.longKeyFactor * RequestBudget.cost(ofKey: command.key) }
+        guard transaction.payloadBytes > Limits.shortKeyBytesMax else { return }
+        var keys = Set<[UInt8]>()
+        for command in transaction.flattenedCommands where command.traits.intersection([.writes, .addsData]) == .writes
+        {
+            let cost = RequestBudget.cost(ofKey: command.key)
+            if cost > 0, keys.insert(command.key).inserted { bytes += Self.longKeyFactor * cost }
+        }
     }
 
     package mutating func add(_ other: WriteSize) {
