@@ -2,9 +2,13 @@ import FlotillaSimulator
 import Testing
 
 @Suite struct RedisScenarioTests {
-    private func run(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> World.Report {
+    private static let bulkEvents: [RedisCounts.Event] = [
+        .largeRemovals, .partialFlushes, .partialPrefixDeletes, .partialExpiries, .refusedDeletes,
+    ]
+
+    private func run(_ seed: UInt64, scenario: String = "redis", trace: ((String) -> Void)? = nil) -> World.Report {
         var options = World.Options(seed: seed)
-        _ = options.use(scenario: "redis")
+        _ = options.use(scenario: scenario)
         let report = World.run(options, trace: trace)
         #expect(report.violation == nil, "seed \(seed)")
         return report
@@ -17,9 +21,15 @@ import Testing
         total.add(run(38))
         #expect(
             RedisCounts.Event.allCases.filter {
-                total.redis[$0] == 0 && $0 != .lost && !WatchScenarioTests.events.contains($0)
+                total.redis[$0] == 0 && $0 != .lost && !(WatchScenarioTests.events + Self.bulkEvents).contains($0)
             } == [])
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
+    }
+
+    @Test func bulkDeletesPassAndReachTheirLimits() {
+        var total = run(1, scenario: "bulk-deletes")
+        for seed in UInt64(2)...10 { total.add(run(seed, scenario: "bulk-deletes")) }
+        #expect(Self.bulkEvents.filter { total.redis[$0] == 0 } == [] && total.moves > 0)
     }
 
     @Test func theSameSeedGivesTheSameTrace() {

@@ -67,6 +67,17 @@ package struct RedisHistory {
         states.append(state)
     }
 
+    /// An entry has deleted a range of keys. Returns their number.
+    mutating func flushed(after last: [UInt8], through: [UInt8]? = nil, limit: Int = .max) -> Int {
+        var state = states[states.count - 1]
+        let keys = state.values.keys.filter {
+            last.lexicographicallyPrecedes($0.utf8) && through?.lexicographicallyPrecedes($0.utf8) != true
+        }.sorted().prefix(limit)
+        for key in keys { state[key] = [] }
+        states.append(state)
+        return keys.count
+    }
+
     package mutating func refused(_ id: Int) throws(Violation) {
         guard operations[id].execution == nil else {
             throw violation(id, "was executed, but is reported as not executed")
@@ -94,6 +105,7 @@ package struct RedisHistory {
         (positions[operation.connection], operations[id].isVoid) = (position, true)
     }
 
+    func lastCommand(_ id: Int) -> [String] { operations[id].commands.last ?? [] }
     func isBlocking(_ id: Int) -> Bool { operations[id].isBlocking }
     func isExecuted(_ id: Int) -> Bool { operations[id].execution != nil }
 

@@ -32,6 +32,9 @@ struct RedisModel {
         case "SET":
             let old = values.updateValue([words[2]], forKey: key)
             return words.last == "GET" ? old ?? Self.null : ["OK"]
+        case "MSET":
+            for index in stride(from: 1, to: words.count, by: 2) { self[words[index]] = [words[index + 1]] }
+            return ["OK"]
         case "MSETNX":
             guard values[key] == nil, values[words[3]] == nil else { return ["0"] }
             (self[key], self[words[3]]) = ([words[2]], [words[4]])

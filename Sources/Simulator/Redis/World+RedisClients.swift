@@ -14,7 +14,8 @@ struct RedisClients {
 
 /// Redis clients that send pipelines to any node, and close their connections at any time.
 ///
-/// Their keys begin with `{r` or `{db`. Each write holds its operation's ID as `<ID>`, which identifies it in the log.
+/// Their keys begin with `{r`, `~{r` or `{db`. Each write holds its operation's ID as `<ID>`, which identifies it in
+/// the log.
 extension World {
     private static let refusalCodes: [String] = ["CLUSTERDOWN", "TRYAGAIN", "OOM", "ERR"]
 
@@ -28,6 +29,9 @@ extension World {
         }
         if connection.isStandalone, connection.outstanding.count < 3 {
             for _ in 0..<pick([1, 4]) { sendStandaloneCommand(on: connection) }
+            deliver(.max, on: connection)
+        } else if options.deletesInBulk, now < options.faultyTime, connection.outstanding.count < 3, chance(30) {
+            sendBulkCommands(on: connection)
             deliver(.max, on: connection)
         } else if connection.outstanding.count < 3 {
             for _ in 0..<pick([1, 1, 4, 10]) { sendCommand(on: connection) }
@@ -194,11 +198,16 @@ extension World {
         case .error(let text) where Self.refusalCodes.contains(items[0]):
             note(at: "r\(connection.number)", text)
             report.redis[text.contains("upgrade finalize") ? .tooNew : .refusals] += 1
+            if text.contains("this delete does not fit") { try checkRefusedDelete(id) }
             try redis.history.refused(id)
         case .nullArray where isBlocking && connection.state == .inputClosed: try redis.history.refused(id)
         default:
             report.redis[.replies] += 1
-            if case .integer(257...) = reply { report.redis[.largeRanks] += 1 }
+            switch (redis.history.lastCommand(id)[0], items.last.flatMap { Int($0) } ?? 0) {
+            case ("ZCOUNT", 257...): report.redis[.largeRanks] += 1
+            case ("ZREMRANGEBYRANK", 257...): report.redis[.largeRemovals] += 1
+            default: break
+            }
             if isBlocking, redis.history.isExecuted(id) { report.blockingPops += 1 }
             if hasWaited, reply != .nullArray { report.redis[.wakeups] += 1 }
             if nodes[connection.host.index].group == .controller {
@@ -211,7 +220,7 @@ extension World {
     /// Observes the first application of an entry. Returns false unless it holds commands of Redis clients.
     mutating func observeRedis(_ entry: Entry, _ reply: GroupReply, on node: Int) throws -> Bool {
         guard options.usesRedis, case .execute(let batch, let stamp)? = try? GroupCommand(encoded: entry.payload),
-            batch.first.key.starts(with: "{r".utf8) || batch.first.key.starts(with: "{db".utf8)
+            ["{r", "{db", Self.flushedPrefix].contains(where: { batch.first.key.starts(with: $0.utf8) })
         else { return false }
         if batch.count > 1 || !batch.traits.isDisjoint(with: [.typed, .guardsNext]), try activeVersion(node) < .v3 {
             try violate("entry \(entry.index) is newer than its group's cluster version")
@@ -242,6 +251,7 @@ extension World {
             defer { answers = answers.dropFirst(batch[index].commands.count) }
             // A script without writes is checked as a read.
             if batch[index].writtenKeys.isEmpty { continue }
+            if try checkBulkWrite(batch[index], outcome) { continue }
             if try checkLeaseRenewal(batch[index], CommandOutcome(Array(answers), time: outcome.time)) { continue }
             guard let id = Self.operationID(in: batch[index]) else {
                 try violate("entry \(entry.index) matches no command")

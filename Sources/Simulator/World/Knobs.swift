@@ -56,7 +56,7 @@ struct Knobs {
         configuration.core.electionTimeout = 250
         configuration.core.heartbeatInterval = 50
         configuration.core.appendBytesMax = pick(isHot ? [8_192] : [120, 1_000, 8_192])
-        configuration.core.inflightMessagesMax = pick(isHot ? [64] : [1, 3, 64])
+        configuration.core.inflightMessagesMax = pick(isHot || options.deletesInBulk ? [64] : [1, 3, 64])
         configuration.core.memoryBytesMax = pick([0, 2_000, 1 << 20])
         // What waits must be done with in bounded time, so a group that takes one entry at a time takes little in.
         isSlow = configuration.core.appendBytesMax == 120 && configuration.core.inflightMessagesMax == 1
@@ -89,7 +89,8 @@ struct Knobs {
         // Collections make a shard about ten times as long.
         rowsInPiece = isLong ? 3 : pick(isHot ? [50, 500] : [1, 3, 50]) * (options.usesRedis ? 10 : 1)
         // History has a row for every write, so one row per round trip would outlast the run.
-        changesBytesMax = pick(isHot ? [8_192, 1 << 20] : [options.watches ? 200 : 1, 200, 1 << 20])
+        changesBytesMax = pick(
+            isHot || options.deletesInBulk ? [8_192, 1 << 20] : [options.watches ? 200 : 1, 200, 1 << 20])
         let left: UInt64 = pick(isHot ? [2_000, 20_000] : [0, 100, 1_000, 256 << 10])
         copying = CopyLimits(bytesLeftMax: left, bytesAllowedMin: left / 2)
         curbing = CurbLimits(freeBytesMin: left, rateMin: isHot ? 20_000 : 500)

@@ -229,6 +229,7 @@ extension World {
         case .group(let reply):
             let entry: Entry = try checkExpiry(entry, reply, node)
             if isLockCommand(entry) { return }
+            try observeFlush(entry, reply)
             if try observeRedis(entry, reply, on: node) { return }
             switch model.apply(entry, reply, of: group) {
             case .nothing: return

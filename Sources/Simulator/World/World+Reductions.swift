@@ -54,6 +54,10 @@ extension World.Options: RunOptions {
             healingTime = 12_000
             return true
         }
+        if scenario == "bulk-deletes" {
+            (usesRedis, deletesInBulk, healingTime) = (true, true, 20_000)
+            return true
+        }
         if scenario == "watch" {
             // The runs without Redis clients have flushes, forced commands and lost groups.
             (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)

@@ -15,7 +15,7 @@ extension World {
     /// like a cluster that is never finalized.
     var initialVersion: ClusterVersion {
         switch options.seed % (options.upgrades ? 2 : 4) {
-        case _ where isManaged || options.watches && !options.upgrades: .newest
+        case _ where isManaged || (options.watches || options.deletesInBulk) && !options.upgrades: .newest
         case 0: .v2
         case 1: .v3
         default: .newest

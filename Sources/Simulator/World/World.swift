@@ -27,6 +27,8 @@ public struct World {
         public var upgrades: Bool = false
         /// Adds Redis clients, and runs the server's request pipeline. No fault or operator discards data.
         public var usesRedis: Bool = false
+        /// Redis clients also delete more than one entry can.
+        var deletesInBulk: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
         public var watches: Bool = false
         /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.
@@ -236,6 +238,7 @@ public struct World {
             queue.schedule(.redis { $0.runScans() }, at: 800)
             queue.schedule(.redis { try $0.stopRedisClients() }, at: options.faultyTime + options.healingTime - 2_000)
         }
+        if options.deletesInBulk { queue.schedule(.redis { $0.expireLongKeys() }, at: 800) }
         if options.watches { startWatchers() }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
@@ -260,6 +263,7 @@ public struct World {
         try checkPlacement()
         try checkConvergence()
         try checkScenario()
+        try checkLongKeysExpired()
         try checkFinalized()
         try checkHistories()
     }

@@ -35,7 +35,10 @@ struct SimulatorCommand: ParsableCommand {
     @Flag(inversion: .prefixedNo, help: "Minimize a failure before printing it.") var shrink = true
     @Option(help: "With --world: put the nodes on rocksdb, lmdb or sqlite, in temporary directories.") var engine:
         String?
-    @Option(help: "With --world: run the hosts, many-hosts, hot-shard, long-copy, redis, upgrade or watch scenario.")
+    @Option(
+        help:
+            "With --world: run the bulk-deletes, hosts, many-hosts, hot-shard, long-copy, redis, upgrade or watch scenario."
+    )
     var scenario: String?
     @Flag(help: .hidden) var worker = false
 
@@ -115,7 +118,7 @@ struct SimulatorCommand: ParsableCommand {
         var options = Run.Options(seed: seed, plant: plant.flatMap(Run.Options.Plant.init(rawValue:)))
         if let scenario, !options.use(scenario: scenario) {
             throw ValidationError(
-                "There is no scenario \"\(scenario)\"; --world knows hosts, many-hosts, hot-shard, long-copy, redis, upgrade and watch."
+                "There is no scenario \"\(scenario)\"; --world knows bulk-deletes, hosts, many-hosts, hot-shard, long-copy, redis, upgrade and watch."
             )
         }
         for text in (reduce ?? "").split(separator: ",") {
