@@ -47,7 +47,7 @@ package final class Request: @unchecked Sendable {
     @exclusivity(unchecked) var mayWait: Bool = true
     /// The original caller of a request that another node forwarded.
     @exclusivity(unchecked) var onBehalfOf: String?
-    /// It has a form that only other nodes send.
+    /// It has the form of a forwarded request. Imports and restores of collections use that form too.
     @exclusivity(unchecked) var isForwarded: Bool = false
     /// A Redis client's pop. It needs a session in cluster mode too, so the owner's leader forwards it to itself.
     @exclusivity(unchecked) var isClientPop: Bool = false

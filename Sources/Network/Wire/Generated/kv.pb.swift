@@ -536,7 +536,7 @@ public nonisolated struct Flotilla_V1_Transaction: Sendable {
   /// If one of them doesn't hold before the first step, no step is taken.
   public var guards: [Flotilla_V1_KeyGuard] = []
 
-  /// At most 16,384 with the guards.
+  /// At most 32,768, including the guards; 16,384 before cluster version 4.
   public var steps: [Flotilla_V1_KeyStep] = []
 
   /// If one step doesn't come about, none does. A delete without a condition always comes about.
