@@ -191,7 +191,7 @@ def every_page_has_its_pictures_of_a_real_cluster(engine):
             finally:
                 load.kill()
                 load.wait(timeout=60)
-            require(len(paths) == 24, f"{len(paths)} pictures, not 24")
+            require(len(paths) == 28, f"{len(paths)} pictures, not 28")
             for path in paths:
                 with open(path, "rb") as file:
                     require(re.match(rb"\x89PNG", file.read(8)) and os.path.getsize(path) > 5000, f"{path} is no picture")

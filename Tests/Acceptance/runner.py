@@ -277,7 +277,7 @@ class Runner:
                 self.left_out += waiting
                 waiting = []
             while self.places_taken(jobs) < jobs:
-                check = next((check for check in waiting if check.builds is None or self.builder is None), None)
+                check = next(filter(self.may_start, waiting), None)
                 if check is None:
                     break
                 waiting.remove(check)
@@ -286,6 +286,11 @@ class Runner:
                 self.workers.append(Worker(check, os.path.join(place, str(number)), self.shared))
             time.sleep(0.02)
             self.collect()
+
+    def may_start(self, check):
+        if selection.is_large(check) and any(selection.is_large(worker.check) for worker in self.workers):
+            return False
+        return check.builds is None or self.builder is None
 
     def places_taken(self, jobs):
         """Three checks that mostly wait share a place, unless there is only one."""
