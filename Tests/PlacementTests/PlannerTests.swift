@@ -129,6 +129,17 @@ import Testing
         #expect(cluster.registry[group: .controller]?.staying.map(\.host) == ["h0", "h1", "h3"])
     }
 
+    @Test func drainFinishesAlthoughAnotherMembersDiskFills() {
+        var cluster = ModelCluster(hosts: 3)
+        (cluster.registry.hosts[1].state, cluster.catchesUp) = (.draining, false)
+        cluster.add()
+        cluster.run(20)
+        (cluster.full, cluster.catchesUp) = (["h2"], true)
+        cluster.add()
+        cluster.run(60)
+        #expect(cluster.registry[group: .controller]?.staying.map(\.host) == ["h0", "h3", "h4"])
+    }
+
     @Test func concurrentRebuildsDoNotCountTheSameFreeSpace() throws {
         var cluster = ModelCluster(hosts: 4)
         (cluster.groupBytes, cluster.catchesUp, cluster.down) = (10 << 30, false, ["h3"])

@@ -150,8 +150,10 @@ extension PlanningRound {
         let members = group.members
         func rank(_ replica: ManagedReplica) -> (Int, Int) {
             let isReplaced = members.contains { $0.replaces == replica.id }
+            // A member on a full disk may never become ready, and any other choice would wait for it.
+            let isStuck = isShortOfSpace(replica) && view[replica.id]?.isHealthy != true
             return (
-                (isLost(replica) ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
+                (isLost(replica) ? 8 : 0) + (isStuck ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
                 overlap(of: host(of: replica), with: members)
             )
         }
