@@ -45,7 +45,7 @@ public struct RowView {
     private let version: UInt64
     /// False for point reads, which need not remember their keys.
     private let isBuffered: Bool
-    private var positions: [[UInt8]: Int] = [:]
+    private var positions: RowMap<Int> = .init()
     /// In the order of first access.
     private(set) var keys: [AccessedKey] = []
     /// `nil` until a command has needed the time.
@@ -228,7 +228,8 @@ public struct RowView {
             let buffered: [[UInt8]] = created.filter {
                 !$0.lexicographicallyPrecedes(lower) && $0.lexicographicallyPrecedes(pageEnd)
             }
-            for key in Set(stored).union(buffered).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            let page = buffered.isEmpty ? stored : Set(stored + buffered).sorted { $0.lexicographicallyPrecedes($1) }
+            for key in page {
                 guard pairs.count < limit, budget.recordBytes < costMax || pairs.isEmpty,
                     budget.recordBytes <= Limits.transactionBytesMax
                 else {
@@ -254,7 +255,7 @@ public struct RowView {
         if !keys.isEmpty {
             if keys[0].key == key { return 0 }
             if let index = positions[key] { return index }
-            positions[key] = keys.count
+            positions.set(key, keys.count)
         }
         keys.append(try load(key))
         return keys.count - 1

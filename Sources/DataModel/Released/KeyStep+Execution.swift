@@ -117,6 +117,7 @@ extension KeyStep {
         }
         var count: Int64 = 0
         // Each step deletes at least one key, so a count of 0 means that the range is empty.
+        let limit = cost < RequestBudget.deletedKeyCostMax ? limit : min(limit, 1)
         for pair in try rows.scan(prefix: key, from: from, to: to, limit: limit) {
             try rows.store(nil, at: pair.key)
             rows.notify("del", .generic, pair.key)
