@@ -45,10 +45,10 @@ package final class RequestPipeline: Sendable {
     let writeGate: WriteGate = WriteGate()
     /// With `Limits.transactionAnswersMax`, it bounds the results of writes in flight to 576 MiB.
     let largeResults: AnswerGate = AnswerGate()
-    /// The space that a range delete needs is unknown before apply, so they run one at a time while space is short.
-    let rangeDeletes: AnswerGate = AnswerGate(1)
     /// The same for forwarded writes. Each group has its own, so that an outage delays no other group.
     let forwardedLargeResults: Mutex<[GroupID: AnswerGate]> = Mutex([:])
+    /// The space that a range delete needs is unknown before apply, so they run one at a time while space is short.
+    let rangeDeletes: AnswerGate = AnswerGate(1)
 
     package init(
         _ host: any PipelineHost, group: (any GroupReplica)?, gateway: (any GatewayPeer)? = nil,

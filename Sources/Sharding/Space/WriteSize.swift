@@ -1,3 +1,4 @@
+internal import Bytes
 package import FlotillaDataModel
 internal import Keyspace
 
@@ -39,11 +40,11 @@ public struct WriteSize: Sendable, Equatable {
     /// Deleting a long key rewrites many pages in LMDB. Only the leader's admission counts them.
     package mutating func addLongKeys(deletedBy transaction: Transaction) {
         guard transaction.payloadBytes > Limits.shortKeyBytesMax else { return }
-        var keys = Set<[UInt8]>()
+        var keys = RowMap<Bool>()
         for command in transaction.flattenedCommands where command.traits.intersection([.writes, .addsData]) == .writes
         {
             let cost = RequestBudget.cost(ofKey: command.key)
-            if cost > 0, keys.insert(command.key).inserted { bytes += Self.longKeyFactor * cost }
+            if cost > 0, keys.set(command.key, true) == nil { bytes += Self.longKeyFactor * cost }
         }
     }
 
