@@ -20,6 +20,8 @@ struct ModelCluster {
     /// By replica name.
     var disputing: Set<String> = []
     var full: Set<HostID> = []
+    /// Their snapshots stay unverified while a member of the group is on a full disk.
+    var unverified: Set<HostID> = []
     var groupBytes: UInt64 = 0
     var catchesUp = true
     var activities: [HostOverview.Activity] = []
@@ -37,6 +39,11 @@ struct ModelCluster {
     var waits: String { activities.filter(\.waiting).map(\.text).joined(separator: "\n") }
 
     func load(_ host: HostID) -> Int { registry.replicas(on: host).count { $0.gid != .controller && $0.state.runs } }
+
+    /// The hosts of the controller's Raft members.
+    var controllerHosts: [HostID] {
+        (members[.controller] ?? []).compactMap { registry[group: .controller]?[replica: $0.id]?.host }.sorted()
+    }
 
     mutating func add(zone: String = "", address: String? = nil) {
         let id = "h\(registry.hosts.count)"
@@ -81,11 +88,13 @@ struct ModelCluster {
         map.groups[group.gid]?.addresses = list.map(\.address)
         let visible = running.filter { !hidden.contains($0.host ?? "") }
         let leader = list.first { member in member.isVoter && visible.contains { $0.id == member.id } }?.id
+        let hasStalledMember = list.contains { full.contains(group[replica: $0.id]?.host ?? "") }
         return visible.map {
             var status = NodeStatus(
                 gid: group.gid, id: $0.id, address: $0.address, role: $0.id == leader ? .leader : .follower, term: 1,
                 commitIndex: 1, lastApplied: 1, firstIndex: 1, lastIndex: 1, leaderID: leader, members: list)
             status.alarms = disputing.contains($0.name) ? [.init(.shardMismatch, "")] : alarms
+            if hasStalledMember, unverified.contains($0.host ?? "") { status.alarms = [.init(.unverifiedSnapshot, "")] }
             status.isShortOfSpace = full.contains($0.host ?? "")
             if status.isShortOfSpace { status.lastApplied = 0 }
             status.storageBytes = group.gid == .controller ? 0 : groupBytes

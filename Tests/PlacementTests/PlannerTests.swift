@@ -140,6 +140,45 @@ import Testing
         #expect(cluster.registry[group: .controller]?.staying.map(\.host) == ["h0", "h3", "h4"])
     }
 
+    @Test func stalledMemberLeavesAtOnceIfAHealthyMajorityRemains() {
+        var cluster = ModelCluster(hosts: 4)
+        (cluster.full, cluster.unverified) = (["h2"], ["h1"])
+        cluster.run(30)
+        #expect(cluster.controllerHosts == ["h0", "h1", "h3"])
+    }
+
+    @Test(arguments: [true, false]) func stalledMemberWithTheSecondVerifiedCopyWaitsForTheOperator(freesSpace: Bool) {
+        var cluster = ModelCluster(hosts: 4)
+        (cluster.full, cluster.unverified) = (["h2"], ["h1", "h3"])
+        cluster.run(300)
+        #expect(cluster.controllerHosts == ["h0", "h1", "h2", "h3"])
+        #expect(cluster.waits.contains("free disk space on h2:5000"))
+        if freesSpace { cluster.full = [] } else { cluster.down = ["h2"] }
+        cluster.run(120)
+        #expect(cluster.controllerHosts == ["h0", "h1", "h3"])
+    }
+
+    @Test func twoStalledMembersOfFiveAreReplacedBeforeADirectoryIsDeleted() {
+        var cluster = ModelCluster(hosts: 6, replicas: 5)
+        cluster.full = ["h1", "h2"]
+        cluster.run(100)
+        #expect(cluster.controllerHosts.count == 5)
+        #expect(cluster.registry[group: .controller]?.replicas.count { $0.state == .retired } == 1)
+        cluster.add()
+        cluster.run(60)
+        #expect(cluster.registry[group: .controller]?.replicas.map(\.host) == ["h0", "h3", "h4", "h5", "h6"])
+    }
+
+    @Test func hostWhoseNewVoterStalledIsRetriedAfterAPause() {
+        var cluster = ModelCluster(hosts: 3)
+        (cluster.registry.hosts[1].state, cluster.catchesUp) = (.draining, false)
+        cluster.add()
+        cluster.run(20)
+        (cluster.full, cluster.catchesUp) = (["h3"], true)
+        cluster.run(6)
+        #expect(cluster.waits.contains("a new replica failed on h3:5000, and is retried in"))
+    }
+
     @Test func concurrentRebuildsDoNotCountTheSameFreeSpace() throws {
         var cluster = ModelCluster(hosts: 4)
         (cluster.groupBytes, cluster.catchesUp, cluster.down) = (10 << 30, false, ["h3"])

@@ -16,6 +16,17 @@ import Testing
         for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
     }
 
+    @Test func stalledVoterIsReplacedBesideUnverifiedSnapshots() {
+        let reports = (UInt64(1)...8).map { seed in
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "stalled-voter")
+            return World.run(options)
+        }
+        #expect(reports.compactMap(\.violation) == [])
+        #expect(reports.contains { $0.stalledVotersRemoved > 0 })
+        #expect(reports.contains { $0.stalledVotersNeeded > 0 })
+    }
+
     @Test func initCreatesExactlyOneCluster() {
         #expect((UInt64(1)...500).filter { InitSimulation.run(seed: $0) != nil } == [])
     }

@@ -1,7 +1,7 @@
 internal import FlotillaPlacement
 internal import RaftLog
 
-/// The state of the scenarios `hosts` and `many-hosts`.
+/// The state of the scenarios `hosts`, `many-hosts` and `stalled-voter`.
 final class ManagedHosts {
     /// A machine that runs `flotilla start`.
     final class Machine {
@@ -44,6 +44,8 @@ final class ManagedHosts {
     var conversions: [Int: (state: ConversionState, converts: Bool)] = [:]
     /// Whether each stored backup is complete, by its number.
     var backupFiles: [UInt64: Bool] = [:]
+    /// The groups in which `markPeerUnverified` has marked a replica.
+    var markedGroups: Set<GroupID> = []
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.
     var memberships: [GroupID: (entries: Int, membership: Membership)] = [:]

@@ -16,18 +16,18 @@ struct SmallDisk {
 /// Disk space of managed hosts. Sizes are nominal, because simulated data is far below the planner's margins.
 extension World {
     static let replicaBytes: UInt64 = 4 << 30
-    /// Longer than the time between a host's reports.
-    private static let stallTime: UInt64 = 150
+    /// Longer than the time between a host's reports. With the shorter one, a write succeeds now and then.
+    private var stallTime: UInt64 { options.stallsVoter ? 1_000 : 150 }
 
     /// Three fifths of the runs, for every number of hosts and every cluster version.
-    var modelsHostDisks: Bool { options.seed % 5 >= 2 }
+    var modelsHostDisks: Bool { options.seed % 5 >= 2 || options.stallsVoter }
 
     private var largeHostTime: UInt64 { options.faultyTime + options.healingTime / 3 }
 
     mutating func scheduleSmallHost() {
         guard modelsHostDisks else { return }
         var generator = SplitMix64(seed: ~options.seed)
-        let filling = SmallDisk.Filling.allCases[Int(options.seed % 5) - 2]
+        let filling = options.stallsVoter ? .underMember : SmallDisk.Filling.allCases[Int(options.seed % 5) - 2]
         // One replica fits, but not a second one or a conversion.
         let disk = SmallDisk(capacityBytes: Self.replicaBytes * 3 / 2, filling: filling)
         let zone = "z\(Int.random(in: 0..<3, using: &generator))"
@@ -60,16 +60,20 @@ extension World {
         }
         let used = UInt64(replicas.count { $0.state != .joining }) * Self.replicaBytes
         guard used >= disk.capacityBytes else { return disk.capacityBytes - used }
-        // The operator frees a little space while a group has no quorum without this host.
-        for node in replicas.map(node(of:)) where try hasQuorum(without: node) {
-            nodes[node].fullUntil = max(nodes[node].fullUntil, now + Self.stallTime)
+        // The operator frees a little space while a group has no quorum without this host, or needs its copy.
+        for node in replicas.map(node(of:)) where try hasQuorum(without: node) && !isNeededForVerification(node) {
+            nodes[node].fullUntil = max(nodes[node].fullUntil, now + stallTime)
+            if options.stallsVoter { try markPeerUnverified(of: node) }
         }
         return 0
     }
 
+    func voterNodes(of gid: GroupID) throws -> [Int] {
+        try committedMembership(of: gid).voters.map { groups[gid].nodes[Int($0.rawValue)] }
+    }
+
     private func hasQuorum(without node: Int) throws -> Bool {
-        let group = groups[nodes[node].group]
-        let voters = try committedMembership(of: group.gid).voters.map { group.nodes[Int($0.rawValue)] }
+        let voters = try voterNodes(of: nodes[node].group)
         return 2 * voters.count { $0 != node && nodes[$0].shell != nil } > voters.count
     }
 

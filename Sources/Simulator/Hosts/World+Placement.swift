@@ -75,6 +75,7 @@ extension World {
         managed.activities = plan.activities
         try checkSpace(for: plan.registry, after: stored, statuses, on: node)
         for action in plan.actions {
+            try checkStalledRemoval(action, statuses)
             // Some requests arrive after the controller has moved on.
             queue.schedule(
                 .hosts { $0.perform(action) }, at: now + delay(!isCalm && chance(10) ? 5_000 : network.delayMax))

@@ -63,8 +63,9 @@ extension World.Options: RunOptions {
             (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)
             return true
         }
-        if scenario == "hosts" || scenario == "many-hosts" {
-            hosts = scenario == "hosts" ? 3 + Int(seed % 4) : 100
+        if ["hosts", "many-hosts", "stalled-voter"].contains(scenario) {
+            hosts = scenario == "many-hosts" ? 100 : 3 + Int(seed % 4)
+            stallsVoter = scenario == "stalled-voter"
             (faultyTime, healingTime) = (40_000, 30_000)
             return true
         }

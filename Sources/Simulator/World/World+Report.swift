@@ -69,6 +69,10 @@ extension World {
         public var zonesLost: Int = 0
         /// Hosts whose disk became full for the rest of the run.
         public var hostsFilled: Int = 0
+        /// Requests to remove a voter on a full disk while another voter has an alarm.
+        public var stalledVotersRemoved: Int = 0
+        /// Host reports at which a group needed the copy of a replaced voter on a full disk.
+        public var stalledVotersNeeded: Int = 0
         public var replicasDeleted: Int = 0
         public var conversions: Int = 0
         public var backupsExpired: Int = 0
@@ -122,6 +126,8 @@ extension World {
             hostsLost += other.hostsLost
             zonesLost += other.zonesLost
             hostsFilled += other.hostsFilled
+            stalledVotersRemoved += other.stalledVotersRemoved
+            stalledVotersNeeded += other.stalledVotersNeeded
             replicasDeleted += other.replicasDeleted
             conversions += other.conversions
             backupsExpired += other.backupsExpired

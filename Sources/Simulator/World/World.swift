@@ -29,6 +29,8 @@ public struct World {
         public var usesRedis: Bool = false
         /// Redis clients also delete more than one entry can.
         var deletesInBulk: Bool = false
+        /// A managed host's disk fills under a voter, beside unverified snapshots.
+        var stallsVoter: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
         public var watches: Bool = false
         /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.

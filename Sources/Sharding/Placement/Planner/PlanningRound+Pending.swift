@@ -105,10 +105,9 @@ extension PlanningRound {
         }
         let healthy = view.healthy(group.members)
         let spare = unwanted.first { !$0.isVoter || !$0.isActive }
-        guard let member = spare ?? (healthy.count >= wanted ? unwanted.first : nil) else {
-            for replica in group.replicas where replica.state == .leaving {
-                note(group.name, "the replica on \(place(of: replica)) leaves once the others are ready")
-            }
+        let dispensable = unwanted.first { group[replica: $0.id].map { mayLeave($0, group, view) } == true }
+        guard let member = spare ?? dispensable else {
+            for replica in group.replicas where replica.state == .leaving { explainStay(of: replica, in: group, view) }
             return false
         }
         note(group.name, "removing the replica on \(group[replica: member.id].map(place) ?? member.address)")
@@ -151,7 +150,7 @@ extension PlanningRound {
         func rank(_ replica: ManagedReplica) -> (Int, Int) {
             let isReplaced = members.contains { $0.replaces == replica.id }
             // A member on a full disk may never become ready, and any other choice would wait for it.
-            let isStuck = isShortOfSpace(replica) && view[replica.id]?.isHealthy != true
+            let isStuck = isStalled(replica, view)
             return (
                 (isLost(replica) ? 8 : 0) + (isStuck ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
                 overlap(of: host(of: replica), with: members)
@@ -161,13 +160,34 @@ extension PlanningRound {
         let others = group.members(except: surplus)
         // Unverified snapshots may stay unverified for as long as a lost voter could still contradict them.
         let keepsQuorum = 2 * others.count { view[$0.id]?.isActive == true } > others.count
-        guard isLost(surplus) ? keepsQuorum : view.healthy(others).count >= wanted else {
-            note(group.name, "the replica on \(place(of: surplus)) leaves once the others are ready")
+        guard isLost(surplus) ? keepsQuorum : mayLeave(surplus, group, view) else {
+            explainStay(of: surplus, in: group, view)
             return true
         }
+        // Deleting the new replica frees its space, so its host would be chosen again at once.
+        if surplus.replaces != nil, isStalled(surplus, view), let host = surplus.host { failedHosts.append(host) }
         group[replica: surplus.id]?.state = .leaving
         for member in members { group[replica: member.id]?.replaces = nil }
         note(group.name, "removing the replica on \(place(of: surplus))")
         return true
+    }
+
+    private func isStalled(_ replica: ManagedReplica, _ view: GroupView) -> Bool {
+        isShortOfSpace(replica) && view[replica.id]?.isHealthy == false
+    }
+
+    /// Whether a voter that still responds may be removed.
+    ///
+    /// A stalled voter cannot wait until all others are healthy, because it blocks the verification of their snapshots.
+    private func mayLeave(_ replica: ManagedReplica, _ group: ManagedGroup, _ view: GroupView) -> Bool {
+        let others = group.members(except: replica)
+        let healthy = view.healthy(others).count
+        return healthy >= wanted || (isStalled(replica, view) && others.count >= wanted && 2 * healthy > others.count)
+    }
+
+    private mutating func explainStay(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView) {
+        let text = "the replica on \(place(of: replica)) leaves once the others are ready"
+        guard isStalled(replica, view) else { return note(group.name, text) }
+        wait(group.name, "\(text); free disk space on \(place(of: replica)), so that it can confirm their data")
     }
 }
