@@ -109,6 +109,14 @@ import Testing
         #expect(cluster.registry[group: 100]?.replicas.map(\.id) == [0, 1, 3])
     }
 
+    @Test(arguments: [true, false]) func alarmOfAStalledMemberPausesOnlyWithoutAHealthyMajority(hasMajority: Bool) {
+        var cluster = ModelCluster(hosts: 4)
+        (cluster.full, cluster.disputing, cluster.unverified) = (["h2"], ["controller-2"], hasMajority ? [] : ["h1"])
+        cluster.run(30)
+        #expect(cluster.controllerHosts == ["h0", "h1", hasMajority ? "h3" : "h2"])
+        #expect(cluster.waits.contains("paused") == !hasMajority)
+    }
+
     @Test func rebuildThatDoesNotFitMovesToAnotherHost() throws {
         var cluster = ModelCluster(hosts: 5)
         (cluster.failed, cluster.catchesUp) = (["controller-1"], false)

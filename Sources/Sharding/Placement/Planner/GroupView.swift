@@ -10,6 +10,8 @@ struct GroupView: Sendable {
         let isActive: Bool
         /// An active voter that has caught up and has no alarm.
         let isHealthy: Bool
+        /// It is short of disk space and has not caught up.
+        let isStalled: Bool
     }
 
     let leader: NodeStatus
@@ -24,17 +26,25 @@ struct GroupView: Sendable {
         let voters = leader.members.filter(\.isVoter)
         guard 2 * voters.count(where: { status(of: $0) != nil }) > voters.count else { return nil }
         self.leader = leader
+        let required = requiredIndex ?? leader.commitIndex
         members = leader.members.map { member in
             let isReady = status(of: member).map {
-                $0.takesPart && $0.alarms.isEmpty && $0.lastApplied >= requiredIndex ?? leader.commitIndex
+                $0.takesPart && $0.alarms.isEmpty && $0.lastApplied >= required
             }
             return Member(
                 id: member.id, address: member.address, isVoter: member.isVoter, isActive: !member.isInactive,
-                isHealthy: member.isVoter && !member.isInactive && isReady == true)
+                isHealthy: member.isVoter && !member.isInactive && isReady == true,
+                isStalled: status(of: member).map { $0.isShortOfSpace && $0.lastApplied < required } == true)
         }
     }
 
     subscript(id: UInt64) -> Member? { members.first { $0.id == id } }
+
+    /// A removed or stalled replica finishes no check, so its mismatch alarm would outlast the dispute.
+    func ignoresAlarm(of id: UInt64) -> Bool {
+        guard let member = self[id] else { return true }
+        return member.isStalled && 2 * members.count(where: \.isHealthy) > members.count { $0.isVoter && $0.id != id }
+    }
 
     func healthy(_ replicas: [ManagedReplica]) -> [ManagedReplica] {
         replicas.filter { self[$0.id]?.isHealthy == true }

@@ -150,7 +150,7 @@ extension PlanningRound {
         func rank(_ replica: ManagedReplica) -> (Int, Int) {
             let isReplaced = members.contains { $0.replaces == replica.id }
             // A member on a full disk may never become ready, and any other choice would wait for it.
-            let isStuck = isStalled(replica, view)
+            let isStuck = needsSpace(replica, view)
             return (
                 (isLost(replica) ? 8 : 0) + (isStuck ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
                 overlap(of: host(of: replica), with: members)
@@ -165,14 +165,15 @@ extension PlanningRound {
             return true
         }
         // Deleting the new replica frees its space, so its host would be chosen again at once.
-        if surplus.replaces != nil, isStalled(surplus, view), let host = surplus.host { failedHosts.append(host) }
+        if surplus.replaces != nil, needsSpace(surplus, view), let host = surplus.host { failedHosts.append(host) }
         group[replica: surplus.id]?.state = .leaving
         for member in members { group[replica: member.id]?.replaces = nil }
         note(group.name, "removing the replica on \(place(of: surplus))")
         return true
     }
 
-    private func isStalled(_ replica: ManagedReplica, _ view: GroupView) -> Bool {
+    /// Also holds for a member that has caught up, because a repair needs space too.
+    private func needsSpace(_ replica: ManagedReplica, _ view: GroupView) -> Bool {
         isShortOfSpace(replica) && view[replica.id]?.isHealthy == false
     }
 
@@ -182,12 +183,12 @@ extension PlanningRound {
     private func mayLeave(_ replica: ManagedReplica, _ group: ManagedGroup, _ view: GroupView) -> Bool {
         let others = group.members(except: replica)
         let healthy = view.healthy(others).count
-        return healthy >= wanted || (isStalled(replica, view) && others.count >= wanted && 2 * healthy > others.count)
+        return healthy >= wanted || (needsSpace(replica, view) && others.count >= wanted && 2 * healthy > others.count)
     }
 
     private mutating func explainStay(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView) {
         let text = "the replica on \(place(of: replica)) leaves once the others are ready"
-        guard isStalled(replica, view) else { return note(group.name, text) }
+        guard needsSpace(replica, view) else { return note(group.name, text) }
         wait(group.name, "\(text); free disk space on \(place(of: replica)), so that it can confirm their data")
     }
 }

@@ -40,9 +40,8 @@ struct PlanningRound {
     mutating func run() {
         let mismatches: [NodeStatus.Alarm.Kind] = [.controllerMismatch, .shardMismatch]
         let alarmed = statuses.values.joined().filter { status in
-            // A removed replica takes part in no check, so its alarm would never end.
-            let isMember = planner.views[status.gid].map { $0[status.id] != nil } ?? true
-            return isMember && status.alarms.contains { mismatches.contains($0.kind) }
+            status.alarms.contains { mismatches.contains($0.kind) }
+                && planner.views[status.gid]?.ignoresAlarm(of: status.id) != true
         }
         if let address = alarmed.map(\.address).min() {
             return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
