@@ -216,6 +216,17 @@ import Testing
         #expect(!shortages.blockReplica(needsShard: false, room: 0, now: 1))
     }
 
+    @Test func shortageBlocksAReplicaWhileItRequestsTheNextExport() {
+        var shortages = Shortages()
+        let snapshot = ExportQuestion.snapshot(for: Incarnation(high: 1, low: 1))
+        shortages.note(snapshot, takes: 100, now: 0)
+        shortages.note(.copy(fromLeader: true), takes: 1, now: 130_000)
+        #expect(shortages.obstacle(to: snapshot, room: 99, now: 130_000) == nil)
+        #expect(shortages.blockReplica(needsShard: false, room: 99, now: 130_000))
+        #expect(!shortages.blockReplica(needsShard: false, room: 100, now: 130_000))
+        #expect(!shortages.blockReplica(needsShard: false, room: 99, now: 660_000))
+    }
+
     @Test func onlyTheLargestFamilyOfASnapshotCountsTwice() {
         let manifests = ([100, 300, 200] as [UInt64]).map { Self.manifest([("a", $0)], format: ChunkFormat.portable) }
         var plan = Self.plan([Self.one])

@@ -5,6 +5,8 @@ public import RaftLog
 public struct Shortages: Sendable {
     /// Then it may have become smaller.
     public static let memory: Milliseconds = 60_000
+    /// A shortage still blocks the replica for this long after `memory`, while the sender writes the next export.
+    private static let exportTime: Milliseconds = 600_000
 
     private var known: [(what: ExportQuestion, bytes: UInt64, until: Milliseconds)] = []
 
@@ -12,7 +14,7 @@ public struct Shortages: Sendable {
 
     /// - Parameter bytes: the room that it would have taken.
     public mutating func note(_ what: ExportQuestion, takes bytes: UInt64, now: Milliseconds) {
-        known.removeAll { $0.what == what || $0.until <= now }
+        known.removeAll { $0.what == what || $0.until + Self.exportTime <= now }
         known.append((what, bytes, now + Self.memory))
     }
 
@@ -25,7 +27,7 @@ public struct Shortages: Sendable {
     package func blockReplica(needsShard: Bool, room: UInt64, now: Milliseconds) -> Bool {
         known.contains {
             let isNeeded = if case .snapshot = $0.what { true } else { needsShard }
-            return isNeeded && $0.until > now && $0.bytes > room
+            return isNeeded && $0.until + Self.exportTime > now && $0.bytes > room
         }
     }
 
