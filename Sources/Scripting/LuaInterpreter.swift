@@ -70,7 +70,7 @@ package final class LuaInterpreter: ScriptInterpreter {
     }
 
     private static func refusal(_ status: flotilla_lua_status) -> CommandRefusal {
-        CommandRefusal(message: "the script exceeded the limit of \(limit(status))")
+        .scriptLimit(limit(status))
     }
 
     private static func limit(_ status: flotilla_lua_status) -> String {
@@ -127,7 +127,7 @@ package final class LuaInterpreter: ScriptInterpreter {
             guard word.count <= Limits.valueBytesMax, bytes <= Limits.transactionPayloadMax else {
                 throw CommandRefusal(
                     message: "a command exceeded the limit of \(Limits.valueBytesMax) bytes per argument or "
-                        + "\(Limits.transactionPayloadMax) in total")
+                        + "\(Limits.transactionPayloadMax) in total; split the data")
             }
         }
         return words.isEmpty ? nil : words

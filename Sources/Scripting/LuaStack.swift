@@ -87,7 +87,8 @@ struct LuaStack {
         guard bytes <= Limits.transactionAnswersMax, depth < depthMax, lua_checkstack(state, 8) != 0 else {
             throw CommandRefusal(
                 message:
-                    "the script's reply exceeded the limit of \(Limits.transactionAnswersMax) bytes or \(depthMax) levels"
+                    "the script's reply exceeded the limit of \(Limits.transactionAnswersMax) bytes or "
+                    + "\(depthMax) levels; split or flatten it"
             )
         }
         switch type {

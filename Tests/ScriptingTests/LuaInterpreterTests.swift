@@ -104,6 +104,7 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
             "redis.call('set', 'partial', 1) redis.call('publish', 'events', 0) " + source,
             "return redis.call('exists', 'partial', 'big')")
         #expect(error(replies[0]).contains(limit) && error(replies[0]).hasSuffix("changed nothing"))
+        #expect(error(replies[0]).contains("; split "))
         #expect(replies[1] == .integer(0))
     }
 

@@ -133,6 +133,6 @@ public final class ScriptRecorder {
     }
 
     private static func check(_ value: Int, _ limit: Int, _ unit: String) throws {
-        if value > limit { throw CommandRefusal(message: "the script exceeded the limit of \(limit) \(unit)") }
+        if value > limit { throw CommandRefusal.scriptLimit("\(limit) \(unit)") }
     }
 }

@@ -125,7 +125,7 @@ package final class ScriptSession {
         }
         messageBytes += publication.channel.count + publication.payload.count + 256
         guard messageBytes <= Limits.valueBytesMax else {
-            throw CommandRefusal(message: "the script exceeded the limit of \(Limits.valueBytesMax) bytes of messages")
+            throw CommandRefusal.scriptLimit("\(Limits.valueBytesMax) bytes of messages")
         }
         messages.append(
             .array([.bytes(publication.channel), .bytes(publication.payload), .integer(publication.isSharded ? 1 : 0)]))
