@@ -33,7 +33,7 @@ def has_ended(pid):
         return True
 
 
-@check([*MIXED, "mixed"])
+@check([*MIXED, "mixed"], alone="20 processes cannot keep their leaders on a fraction of a core")
 def managed_hosts_grow_heal_drain_and_convert_under_writers(engine):
     with ManagedCluster(engine) as cluster:
         cluster.init("--replace-after", "8", "--shards", "5")

@@ -288,8 +288,6 @@ class Runner:
             self.collect()
 
     def may_start(self, check):
-        if selection.is_large(check) and any(selection.is_large(worker.check) for worker in self.workers):
-            return False
         return check.builds is None or self.builder is None
 
     def places_taken(self, jobs):

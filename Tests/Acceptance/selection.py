@@ -63,12 +63,6 @@ FOUR_LOOPS = {
     "nodes_with_several_event_loops_lose_nothing",
     "tls_rotation_migration_and_leader_kill_lose_nothing",
 }
-# They run one at a time. Several clusters of 20 processes on two cores cannot keep their leaders.
-LARGE = {"managed_hosts_grow_heal_drain_and_convert_under_writers"}
-
-
-def is_large(check):
-    return check.function.__name__ in LARGE
 
 
 def node_flags(check):
@@ -84,7 +78,7 @@ def standard(checks):
     engines = {}
     for check in checks:
         engines.setdefault(check.function.__name__, []).append(check.engine)
-    unknown = (FULL_ONLY | FIRST_ENGINE | EVERY_ENGINE | LARGE) - engines.keys()
+    unknown = (FULL_ONLY | FIRST_ENGINE | EVERY_ENGINE) - engines.keys()
     if unknown:
         raise LookupError(f"selection.py names checks that do not exist: {sorted(unknown)}")
     for name, own in engines.items():
