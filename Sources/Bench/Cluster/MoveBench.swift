@@ -91,6 +91,7 @@ public struct MoveBench: Sendable {
     private enum Kind: Int, CaseIterable { case write, read, other }
 
     private final class Watch: Sendable {
+        let isFinished: Atomic<Bool> = Atomic(false)
         private let seen: Mutex<[Seen]>
         private let failures = Mutex<(count: Int, first: String?)>((0, nil))
 
@@ -171,7 +172,8 @@ public struct MoveBench: Sendable {
             result.moves.append(move)
             (from, to) = (to, from)
         }
-        callers.cancel()
+        // Cancelling would fail an operation that is about to start, and count it as an error.
+        watch.isFinished.store(true, ordering: .relaxed)
         await callers.value
         (result.errors, result.firstError) = watch.errors
         return result
@@ -283,7 +285,7 @@ public struct MoveBench: Sendable {
         let pool = isOwn ? keys.own : keys.other
         let kind: Kind = isOwn ? (isWriter ? .write : .read) : .other
         var state = UInt64(number + 1) &* 0x9e37_79b9_7f4a_7c15
-        while !Task.isCancelled {
+        while !Task.isCancelled, !watch.isFinished.load(ordering: .relaxed) {
             let key = pool[Self.draw(&state, below: pool.count)]
             let start = ContinuousClock.now
             do throws(ClientError) {
