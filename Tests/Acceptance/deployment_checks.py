@@ -99,7 +99,7 @@ def create_hosts(network, *names):
                           f"mount --bind {network.path}/backups /var/backups/flotilla")
 
 
-@check(["rocksdb"], slow="it installs the package on eight hosts")
+@check(["rocksdb"], slow="it installs the package on eight hosts", alone="its hosts need both cores")
 def deployment_guide_runs_on_three_hosts(engine):
     with HostNetwork() as network:
         create_hosts(network, "db1", "db2", "db3", "db4", "db5")

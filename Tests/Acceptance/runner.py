@@ -288,6 +288,9 @@ class Runner:
             self.collect()
 
     def may_start(self, check):
+        # These are the most expensive checks. Started together, they starve each other's clusters.
+        if selection.is_full_only(check) and any(selection.is_full_only(worker.check) for worker in self.workers):
+            return False
         return check.builds is None or self.builder is None
 
     def places_taken(self, jobs):

@@ -65,12 +65,16 @@ FOUR_LOOPS = {
 }
 
 
+def is_full_only(check):
+    return check.function.__name__ in FULL_ONLY
+
+
 def node_flags(check):
     return ["--event-loops=4"] if FOUR_LOOPS & {check.function.__module__, check.function.__name__} else []
 
 
 def quick(checks):
-    return [check for check in checks if check.is_quick and check.function.__name__ not in FULL_ONLY]
+    return [check for check in checks if check.is_quick and not is_full_only(check)]
 
 
 def standard(checks):
