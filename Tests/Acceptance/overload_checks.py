@@ -19,6 +19,7 @@ SOFT = 1024
 # What a node may grow by with the smallest budget: payloads are counted, and copies are made of them on their way.
 BUDGET = 256
 GROWTH = 2 * BUDGET
+ACCEPT_BACKLOG = "the timed health request waits until the node has had the CPU time to accept 1,200 connections"
 
 
 def allow_many_files():
@@ -172,18 +173,18 @@ def idle_connections(engine, limits):
         require(controller.process.poll() is None, "the controller has ended")
 
 
-@check(slow="it waits until silent connections are closed", waits=True)
+@check(slow="it waits until silent connections are closed", alone=ACCEPT_BACKLOG)
 def a_node_survives_more_idle_connections_than_its_soft_limit(engine):
     idle_connections(engine, (SOFT, allow_many_files()))
 
 
-@check(["rocksdb"], slow="as the one above", waits=True)
+@check(["rocksdb"], slow="as the one above", alone=ACCEPT_BACKLOG)
 def a_node_survives_more_idle_connections_than_its_hard_limit(engine):
     allow_many_files()
     idle_connections(engine, (SOFT, SOFT))
 
 
-@check(waits=True)
+@check(alone=ACCEPT_BACKLOG)
 def half_sent_requests_do_not_block_health(engine):
     allow_many_files()
     node, cluster = small_cluster(engine)
