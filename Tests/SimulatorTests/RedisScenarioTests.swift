@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct RedisScenarioTests {
     private static let bulkEvents: [RedisCounts.Event] = [
-        .largeRemovals, .partialFlushes, .partialPrefixDeletes, .partialExpiries, .refusedDeletes,
+        .largeRemovals, .partialFlushes, .partialPrefixDeletes, .partialExpiries, .partialTrims, .refusedDeletes,
     ]
 
     private func run(_ seed: UInt64, scenario: String = "redis", trace: ((String) -> Void)? = nil) -> World.Report {

@@ -21,6 +21,7 @@ package struct RedisCounts: Sendable, Codable {
         case partialFlushes = "partial flushes of long keys"
         case partialPrefixDeletes = "partial prefix deletes of long keys"
         case partialExpiries = "partial expiries of long keys"
+        case partialTrims = "partial TTL trims of long keys"
         case refusedDeletes = "deletes too large for the disk"
         case keyspaceReads = "keyspace reads in apply"
         case tooNew = "commands newer than the cluster"

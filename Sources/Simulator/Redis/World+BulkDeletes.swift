@@ -14,6 +14,8 @@ extension World {
     private static let padding: String = String(repeating: "-", count: 8_170)
     /// One entry deletes at most this many keys of that length.
     private static let keysPerEntryMax: Int = 69
+    /// One entry shortens the padded TTLs of at most this many.
+    private static let trimsPerEntryMax: Int = 35
     private static let keyNumbers: Range<Int> = 0..<80
 
     mutating func sendBulkCommands(on connection: SimulatedConnection) {
@@ -28,6 +30,8 @@ extension World {
                 "DEL @\(mark)" + keys.prefix(Int(pick([59, 80, 80]))).joined(), tag: tag, isWrite: true, on: connection)
         case 4: flushLongKeys(after: Array(Self.flushedPrefix.utf8))
         case 5:
+            // These keys then expire within the run only if every padding is removed.
+            if options.seed % 2 == 0 { expiries.uncertainUntil = now + 300 }
             let writes = Self.keyNumbers.map {
                 ["SET", "\(Self.expiringPrefix)\(Self.padding)\($0)", "x", "PX", "200"]
             }
@@ -112,6 +116,12 @@ extension World {
         }
         if count == Self.keysPerEntryMax { report.redis[.partialPrefixDeletes] += 1 }
         return true
+    }
+
+    mutating func checkTrimLimit(of entry: Entry, keys: [[UInt8]]) throws {
+        let count = keys.count { $0.starts(with: Self.expiringPrefix.utf8) }
+        if count > Self.trimsPerEntryMax { try violate("entry \(entry.index) trims the TTLs of \(count) long keys") }
+        if count > 0 { report.redis[.partialTrims] += 1 }
     }
 
     /// The error's remedy must work.

@@ -20,6 +20,8 @@ struct ExpiryModel {
     var finalized: Set<GroupID> = []
     /// When a group last lacked a majority of correct clocks.
     var lastUntrusted: [GroupID: UInt64] = [:]
+    /// Until then, leaders report the time bounds of clocks that disagree.
+    var uncertainUntil: UInt64 = 0
 }
 
 /// Expiry as a node executes it, its faults, and its invariants.
@@ -40,7 +42,12 @@ extension World {
     /// Runs before each round of a replica.
     mutating func observeClocks(_ node: Int, _ shell: ReplicaShell) {
         guard let version = (shell as? SimulatedReplica<GroupMachine>)?.machine.version else { return }
-        shell.driver.configuration.timing = { GroupCommand.timed($0, at: $1, version: version) }
+        let uncertainty: Milliseconds = now < expiries.uncertainUntil ? 3_600_000 : 0
+        shell.driver.configuration.timing = { payload, measured in
+            var time = measured
+            time?.latest? += uncertainty
+            return GroupCommand.timed(payload, at: time, version: version)
+        }
         guard shell.driver.core.isLeader else { return }
         let group: [Int] = groups[nodes[node].group].nodes
         let voters: [ReplicaID] = shell.driver.core.membership.voters
@@ -79,9 +86,9 @@ extension World {
         let gid: GroupID = nodes[node].group
         let logTime: Milliseconds = max(expiries.logTimes[gid] ?? 0, entry.stamp)
         expiries.logTimes[gid] = logTime
-        for trim in (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.trims?[entry.index] ?? [] {
-            noteTrim(of: trim.key, to: trim.expiry, by: gid)
-        }
+        let trims = (nodes[node].shell as? SimulatedReplica<GroupMachine>)?.machine.trims?[entry.index] ?? []
+        for trim in trims { noteTrim(of: trim.key, to: trim.expiry, by: gid) }
+        try checkTrimLimit(of: entry, keys: trims.map(\.key))
         let isFinalized: Bool = initialVersion.supports(.timeBounds) || expiries.finalized.contains(gid)
         switch (try? GroupCommand(encoded: entry.payload), reply) {
         case (.activateVersion?, .stepped): expiries.finalized.insert(gid)
