@@ -1,15 +1,20 @@
 """Keys of up to 8 KiB in every API and tool."""
 
 import random
+import re
+import signal
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from urllib.parse import quote
 
 from checks import check
+from consistency_checks import filled_cluster, require_healed, run_check
 from dashboard_checks import Dashboard
 from full_disk_checks import SLOW
-from harness import MIXED, Cluster, require
+from harness import MIXED, Cluster, require, wait_for
 from redis_checks import Line
 from redis_mode_checks import equal
+from repair_checks import compact, flip_bit, require_repair
 from restore_checks import restore, stop
 from small_disks import small_disks
 from watch_checks import watching
@@ -19,6 +24,7 @@ NAMES = [f"{number:/>{length}}" for length in (9, 505, 506, 507, 2_000) for numb
 NAMES += [f"{number:/>8192}" for number in range(150)]
 EXPECTED = {f"{{db0}}{name}": str(number) for number, name in enumerate(NAMES)}
 LONGEST = "{db0}" + NAMES[-1]
+VICTIM = "victim" + "x" * 8_000
 FLAGS = ["--resp-standalone", "--resp-flush"]
 
 
@@ -82,6 +88,56 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
             equal(cluster.json("snapshot", "verify", path)["verdict"], "good" if path == archive else "unsealed")
         listed = b"".join(cluster.run("snapshot", "keys", path) for path in directories).decode().split()
         require(listed == sorted(EXPECTED), f"the inspector lists {len(listed)} keys")
+
+
+@check(MIXED, waits=True)
+def damaged_value_of_a_long_key_is_found_and_repaired(engine):
+    with filled_cluster(engine) as cluster:
+        node = cluster.group(100)[1]
+        value = flip_bit(node, VICTIM)
+        equal(cluster.cli("snapshot", "verify", node.directory)[0], 2)
+        cluster.run("kv", "append", VICTIM, "+")
+        node.start()
+        require_repair(node, value + "+", VICTIM)
+
+
+def damage_lmdb_row(node, pattern):
+    """Stores a long key, stops the node, and flips a bit after each match in its file."""
+    node.cluster.run("kv", "put", VICTIM, "v")
+    node.cluster.wait_replicas_agree(100)
+    compact(node)
+    node.kill(signal.SIGTERM)
+    file = Path(node.directory, "engine", "data.mdb")
+    content = bytearray(file.read_bytes())
+    offsets = [match.end() for match in re.finditer(pattern, content, re.DOTALL)]
+    require(offsets, "the row is not in the file")
+    for offset in offsets:
+        content[offset] ^= 1
+    file.write_bytes(content)
+
+
+@check(["lmdb"], waits=True)
+def damaged_link_of_a_long_key_is_found_and_repaired(engine):
+    with filled_cluster(engine) as cluster:
+        node = cluster.group(100)[1]
+        damage_lmdb_row(node, rb"\0{8}.victimx{487}\0")
+        equal(cluster.cli("snapshot", "verify", node.directory)[0], 2)
+        node.start()
+        wait_for("the damage to be found", lambda: run_check(cluster)[1] or "damaged data" in node.log_text())
+        require_repair(node, "v", VICTIM)
+
+
+@check(["lmdb"], waits=True)
+def damaged_totals_of_long_keys_block_no_write(engine):
+    with filled_cluster(engine) as cluster:
+        node = cluster.group(100)[1]
+        # A key of 8 bytes, whose value starts with the last of the 16 trie nodes and the count of one key.
+        damage_lmdb_row(node, rb"\x08\0.{8}\0{7}\x10\0{7}\x01")
+        node.start()
+        cluster.run("kv", "put", "another " + VICTIM, "w")
+        cluster.wait_replicas_agree(100)
+        equal(compact(node), "")
+        require_healed(cluster)
 
 
 def fill_with_long_keys(disks):

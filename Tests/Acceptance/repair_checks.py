@@ -29,12 +29,12 @@ def compact(node):
         return call("GetCompaction").error
 
 
-def flip_bit(node):
-    """Damages the stored value of the key "victim" on a node, and returns the right value."""
+def flip_bit(node, key="victim"):
+    """Damages the stored value of a key on a node, and returns the right value."""
     cluster, halves = node.cluster, [secrets.token_urlsafe(24).replace("-", "_") for _ in range(2)]
     # No log entry holds the whole value, so only the shard's row matches.
-    cluster.run("kv", "put", "victim", halves[0])
-    cluster.run("kv", "append", "victim", halves[1])
+    cluster.run("kv", "put", key, halves[0])
+    cluster.run("kv", "append", key, halves[1])
     cluster.wait_replicas_agree(100)
     compact(node)
     node.kill(signal.SIGTERM)
@@ -47,12 +47,12 @@ def flip_bit(node):
     return "".join(halves)
 
 
-def require_repair(node, value):
+def require_repair(node, value, key="victim"):
     """It watches the log, because a status request reads the shard."""
     wait_for("a repair", lambda: "repaired shard 0" in node.log_text() or node.process.poll() is not None, 30)
     require(node.process.poll() is None, "the node exited")
     require_healed(node.cluster)
-    require(node.cluster.get("victim") == value, "the value is wrong")
+    require(node.cluster.get(key) == value, "the value is wrong")
     require(any(Path(node.directory, "set-aside").iterdir()), "the old rows were not saved")
     require(not compact(node), "compaction still fails")
     node.kill()

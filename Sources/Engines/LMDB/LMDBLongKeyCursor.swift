@@ -1,7 +1,11 @@
 #if LMDB
+    internal import Bytes
     internal import FlotillaCLMDB
 
     /// Iterates over a family's long keys in byte order. It holds only the path to the current key.
+    ///
+    /// A damaged row key can end a node early or lead back to an earlier link. The cursor therefore checks the order
+    /// of rows, and the number of keys after a complete scan.
     final class LMDBLongKeyCursor {
         private typealias Layout = LMDBLongKeys
 
@@ -14,6 +18,8 @@
         /// The common prefix of the current node's rows.
         private var header: [UInt8] = []
         private var row: (key: UnsafeRawBufferPointer, record: UnsafeRawBufferPointer)?
+        /// `nil` if the scan starts in the middle of the family.
+        private var keysPassed: UInt64?
         /// `nil` at the end. It is valid until `advance`.
         private(set) var key: UnsafeRawBufferPointer?
 
@@ -22,11 +28,12 @@
             (self.trie, self.reverse) = (trie, reverse)
             cursor = try trie.transaction.openCursor(trie.database)
             buffer = .allocate(byteCount: EngineLimits.keyBytesMax + Layout.segmentBytes, alignment: 8)
-            if let bound {
+            if let bound, reverse || !bound.isEmpty {
                 links = try bound.withBytes(trie.path)
                 buffer.copyBytes(from: bound.prefix(buffer.count))
                 try seek(links.removeLast())
             } else {
+                keysPassed = 0
                 try enter(Layout.root)
             }
             try findKey()
@@ -39,6 +46,10 @@
 
         var copiedKey: [UInt8]? { withExtendedLifetime(self) { key.map { Array($0) } } }
 
+        var node: UInt64 { header.suffix(8).withUnsafeBytes { bigEndianNumber($0) } ?? Layout.root }
+
+        var valueBytes: Int { max(0, (row?.record.count ?? 0) - RecordCheck.bytes) }
+
         func value() throws(EngineError) -> UnsafeRawBufferPointer {
             guard let row, let value = RecordCheck.open(row.key, row.record) else {
                 throw .corruption(place: "a row of long key \(describe(copiedKey ?? [])) fails its checksum")
@@ -47,7 +58,10 @@
         }
 
         func advance() throws(EngineError) {
+            guard let previous = row?.key else { return }
+            keysPassed? += 1
             try move(reverse ? MDB_PREV : MDB_NEXT)
+            try checkOrder(after: previous)
             try findKey()
         }
 
@@ -55,7 +69,7 @@
         private func findKey() throws(EngineError) {
             while true {
                 guard let current = row?.key, current.starts(with: header) else {
-                    guard var link = links.popLast() else { return key = nil }
+                    guard var link = links.popLast() else { return try finish() }
                     if !reverse { link[link.count - 1] = 1 }
                     try seek(link)
                     continue
@@ -71,6 +85,20 @@
             }
         }
 
+        private func finish() throws(EngineError) {
+            (row, key) = (nil, nil)
+            guard let keysPassed, let expected = trie.storedTotals?.keys, keysPassed != expected else { return }
+            throw .corruption(place: "\(keysPassed) of \(expected) long keys are reachable")
+        }
+
+        private func checkOrder(after previous: UnsafeRawBufferPointer, mayEqual: Bool = false) throws(EngineError) {
+            guard let current = row?.key, current.starts(with: header) else { return }
+            let order = compareKeys(current, previous)
+            guard order == 0 ? mayEqual : (order < 0) == reverse else {
+                throw .corruption(place: "long keys are out of order")
+            }
+        }
+
         private func enter(_ node: UInt64) throws(EngineError) {
             try seek(trie.rowKey(node, []) + repeatElement(0xff, count: reverse ? Layout.segmentBytes + 1 : 0))
         }
@@ -78,8 +106,11 @@
         /// Moves to the first row from `target` on, or in reverse to the last row before it.
         private func seek(_ target: [UInt8]) throws(EngineError) {
             header = Array(target.prefix(Layout.headerBytes))
-            try target.withBytes { (target) throws(EngineError) in try move(MDB_SET_RANGE, to: MDB_val(target)) }
-            if reverse { try move(row == nil ? MDB_LAST : MDB_PREV) }
+            try target.withBytes { (target) throws(EngineError) in
+                try move(MDB_SET_RANGE, to: MDB_val(target))
+                if reverse { try move(row == nil ? MDB_LAST : MDB_PREV) }
+                try checkOrder(after: target, mayEqual: !reverse)
+            }
         }
 
         private func move(_ operation: MDB_cursor_op, to target: MDB_val = MDB_val()) throws(EngineError) {

@@ -68,11 +68,26 @@
             return try value(ofRow: row)
         }
 
-        func totals() throws(EngineError) -> Totals {
-            guard let row = try value(ofRow: prefix) else { return Totals() }
+        /// `nil` if their row is absent or damaged.
+        var storedTotals: Totals? {
+            guard let row = try? value(ofRow: prefix) else { return nil }
             let fields = [0, 8, 16].compactMap { bigEndianNumber(UnsafeRawBufferPointer(rebasing: row.dropFirst($0))) }
-            guard fields.count == 3 else { throw .corruption(place: "the totals of long keys") }
-            return Totals(lastNode: fields[0], keys: fields[1], bytes: fields[2])
+            return fields.count == 3 ? Totals(lastNode: fields[0], keys: fields[1], bytes: fields[2]) : nil
+        }
+
+        /// Recounts damaged totals. No read depends on them, so no repair would replace them.
+        private func totals() throws(EngineError) -> Totals {
+            if let storedTotals { return storedTotals }
+            var totals = Totals()
+            let cursor = try LMDBLongKeyCursor(self, from: nil, reverse: false)
+            while let key = cursor.key {
+                // A node has a higher number than its parent, so the highest one holds a value.
+                totals.lastNode = max(totals.lastNode, cursor.node)
+                totals.keys += 1
+                totals.bytes += UInt64(Self.storedBytes(key: key.count, value: cursor.valueBytes))
+                try cursor.advance()
+            }
+            return totals
         }
 
         var isEmpty: Bool { get throws(EngineError) { try !transaction.hasRow(database, prefix: prefix) } }

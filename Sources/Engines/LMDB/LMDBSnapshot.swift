@@ -130,7 +130,7 @@
             let pages = statistics.ms_branch_pages + statistics.ms_leaf_pages + statistics.ms_overflow_pages
             let longKeys = longKeys(of: family)
             // Damage is reported by reads, not by an estimate.
-            let long = (try? longKeys?.totals()) ?? LMDBLongKeys.Totals()
+            let long = longKeys?.storedTotals ?? LMDBLongKeys.Totals()
             let inFile = FamilyStatistics(
                 keys: UInt64(statistics.ms_entries) &+ long.keys,
                 bytes: UInt64(pages) * UInt64(statistics.ms_psize) &+ long.bytes)
