@@ -22,7 +22,9 @@ package final class LuaInterpreter: ScriptInterpreter {
     deinit { close() }
 
     package func check(_ source: [UInt8]) -> Reply? {
-        let reply: Reply = (try? enter { $0.push(source) }) ?? .error("ERR compiling the script exceeded a limit")
+        let reply: Reply =
+            (try? enter { $0.push(source) })
+            ?? .error("ERR compiling the script exceeded the time or memory limit; shorten it")
         return reply == .null ? nil : reply
     }
 

@@ -59,7 +59,7 @@ let sandboxSource: String = #"""
     local function measure(value, size, depth, sparse)
       size = size + (type(value) == "string" and #value or 2)
       if size > json_bytes_max or depth > json_depth_max then
-        error("JSON is limited to 8 MiB and a depth of 1000", 0)
+        error("JSON is limited to 8 MiB and a depth of 1000; split or flatten the value", 0)
       end
       if type(value) == "table" then
         if sparse then size = size + #"null," * count_holes(value, sparse) end

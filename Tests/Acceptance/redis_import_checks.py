@@ -170,6 +170,7 @@ def redis_import_logs_in_over_tls(engine):
                 (port, [], 1, "--from-password-file"),
                 (f"redis://:secret3@127.0.0.1:{port}", [], 1, "WRONGPASS"),
                 (f"redis://:secret2@127.0.0.1:{port}/x", [], 64, "--from must be"),
+                (url, trust, 69, "--from-tls-cert"),
                 (url, login, 1, "not signed by"),
                 (f"rediss://127.0.0.1:{tls_port}", login + trust, 1, "not valid for the host"),
             ]:

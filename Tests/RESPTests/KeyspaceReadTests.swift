@@ -47,7 +47,7 @@ import Testing
         for line in ["SETRANGE a 100000 x", "RENAME a 1", "RPUSH l 1"] { database.send(line) }
         let read = try transaction(line)
         #expect(try read.execute(on: database.rows, version: 2, isLogged: true).cost > 100_000)
-        #expect(read.versionError(at: .v3) != nil && read.versionError(at: .v4) == nil)
+        #expect(read.versionError(at: .v3)?.message.contains("flotilla.") == false && read.versionError(at: .v4) == nil)
     }
 
     /// The first is an entry of version 3. The others do not declare their keys as the Redis API does.

@@ -22,9 +22,11 @@ public final class ScriptCall: KeyCommand {
     public var traits: CommandTraits { [.script, .typed, .logged, .returnsValues, isReadOnly ? [] : .consumes] }
     public var requirement: VersionRequirement? { ClusterFeature.scripts.requirement }
     public var argumentBytes: Int { [keys, arguments].joined().reduce(source.count) { $0 + $1.count + 8 } }
-    public var validationError: String? {
-        source.count > Self.sourceBytesMax
-            ? "the script has \(source.count) bytes; the limit is \(Self.sourceBytesMax)" : nil
+    public var validationError: String? { Self.sizeError(of: source) }
+
+    static func sizeError(of source: [UInt8]) -> String? {
+        source.count > sourceBytesMax
+            ? "the script has \(source.count) bytes; the limit is \(sourceBytesMax); pass its data as arguments" : nil
     }
 
     public init(source: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], keyPrefix: [UInt8], isReadOnly: Bool) {

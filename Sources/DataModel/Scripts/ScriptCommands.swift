@@ -41,9 +41,7 @@ extension ClientCommand {
     /// Caches and returns the next argument.
     public func cacheScript() throws -> [UInt8] {
         let source = try next()
-        guard source.count <= ScriptCall.sourceBytesMax else {
-            throw ReplyError("ERR the script has \(source.count) bytes; the limit is \(ScriptCall.sourceBytesMax)")
-        }
+        if let message = ScriptCall.sizeError(of: source) { throw ReplyError("ERR \(message)") }
         _ = try ScriptHeader(of: source)
         scripts?.insert(source)
         return source

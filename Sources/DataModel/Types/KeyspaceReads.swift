@@ -6,7 +6,8 @@ extension CommandSpec {
     ///
     /// It returns the last visited key, or null at the end, and the keys that match.
     package static let scanKeys: CommandSpec = CommandSpec(
-        "flotilla.scan", -5, .v4, .read, adding: .prefix, "Returns a page of keys."
+        "flotilla.scan", -5, .v4, .read, adding: .prefix,
+        newerOption: { _ in ("SCAN or KEYS in MULTI or a script", .v4) }, "Returns a page of keys."
     ) { call in
         let (prefix, start, count) = (try call.next(), try call.next(), try call.integer(atLeast: 1))
         let (source, wantedType) = (try call.pattern(), call.remaining > 0 ? try call.text() : nil)
@@ -29,7 +30,8 @@ extension CommandSpec {
     }
 
     package static let countKeys: CommandSpec = CommandSpec(
-        "flotilla.dbsize", 2, .v4, .read, adding: .prefix, "Counts keys."
+        "flotilla.dbsize", 2, .v4, .read, adding: .prefix, newerOption: { _ in ("DBSIZE in MULTI or a script", .v4) },
+        "Counts keys."
     ) { call in
         var count = 0
         try call.rows.visitKeys(prefix: call.command.key, after: []) { _, _ in

@@ -10,14 +10,17 @@ enum SortCommands {
             "sort_ro", -2, .v3, .read, rewrite: declarePatterns, "The read-only form of SORT.", sortWithoutPatterns),
     ]
 
-    /// Their arguments are a count, `Options.keys`, and the arguments of `SORT`. A `newerOption` would not do, because
+    /// Their arguments are a count, `Options.keys`, and the arguments of `SORT`. They are separate commands, because
     /// logs of version 3 hold `sort` with patterns, which must keep returning its error.
     static let withPatterns: [CommandSpec] = [storing, reading]
+    private static let requirement: VersionRequirement = ("SORT with patterns", .v4)
     private static let storing: CommandSpec = CommandSpec(
-        "flotilla.sort", -5, .v4, .store, keys: .counted(countAt: 0), event: "sortstore",
+        "flotilla.sort", -5, .v4, .store, keys: .counted(countAt: 0), newerOption: { _ in requirement },
+        event: "sortstore",
         "SORT with patterns and STORE.", sortWithPatterns)
     private static let reading: CommandSpec = CommandSpec(
-        "flotilla.sort_ro", -4, .v4, .read, keys: .counted(countAt: 0), "SORT with patterns.", sortWithPatterns)
+        "flotilla.sort_ro", -4, .v4, .read, keys: .counted(countAt: 0), newerOption: { _ in requirement },
+        "SORT with patterns.", sortWithPatterns)
 
     private struct Options {
         let source: [UInt8]

@@ -131,7 +131,9 @@ static void unpack_value(input *in, int depth);
 
 /// The count is untrusted, so the table grows only with the elements that are present.
 static void unpack_table(input *in, size_t count, bool is_map, int depth) {
-    if (depth == UNPACK_DEPTH_MAX) luaL_error(in->state, "MessagePack is limited to a depth of %d", UNPACK_DEPTH_MAX);
+    if (depth == UNPACK_DEPTH_MAX) {
+        luaL_error(in->state, "MessagePack is limited to a depth of %d; flatten the value", UNPACK_DEPTH_MAX);
+    }
     lua_newtable(in->state);
     for (size_t index = 1; index <= count; index++) {
         if (is_map) {

@@ -89,6 +89,7 @@ private final class ReplyHandler: ChannelInboundHandler {
     private var promise: EventLoopPromise<[Reply?]>?
     private var timer: Scheduled<Void>?
     private var failure: (any Error)?
+    private var hasReceived: Bool = false
 
     init(_ address: Address, timeout: Duration) { (self.address, self.timeout) = (address, timeout) }
 
@@ -103,6 +104,7 @@ private final class ReplyHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = Self.unwrapInboundIn(data)
+        hasReceived = true
         guard decoder != nil else {
             // Protected mode and the client limit send an error before any request.
             return fail(RedisSourceError(reply: String(String(buffer: bytes).trimmingPrefix { $0 == "-" })))
@@ -129,9 +131,11 @@ private final class ReplyHandler: ChannelInboundHandler {
     }
 
     private func lost(_ cause: String) -> RedisSourceError {
-        RedisSourceError(
-            "Redis at \(address) \(cause); check the server, and whether it needs redis:// or rediss://",
-            isUnavailable: true)
+        let remedy =
+            hasReceived
+            ? "check its log"
+            : "check the server, and whether it needs redis://, rediss:// or a client certificate (--from-tls-cert)"
+        return RedisSourceError("Redis at \(address) \(cause); \(remedy)", isUnavailable: true)
     }
 
     private func fail(_ error: any Error) {
