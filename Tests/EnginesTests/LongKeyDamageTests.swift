@@ -31,8 +31,9 @@
                     if inTotalsOnly, keyBytes != 8 { continue }
                     let isLeaf = original[row / 4_096 * 4_096 + 10] == 2
                     // The family, the node, both ends of the segment, and the value.
-                    for offset in [7, 15, 16, keyBytes - 1, keyBytes + 7] where isLeaf {
-                        for mask: UInt8 in [1, 16] {
+                    let offsets = inTotalsOnly ? [15, 23, 31] : [7, 15, 16, keyBytes - 1, keyBytes + 7]
+                    for offset in offsets where isLeaf {
+                        for mask: UInt8 in [1, 2, 16, 32] {
                             var bytes = original
                             bytes[row + offset] ^= mask
                             try bytes.write(to: file)

@@ -15,6 +15,16 @@
             var keys: UInt64 = 0
             /// The estimated size in the file.
             var bytes: UInt64 = 0
+
+            mutating func add(keyBytes: Int, valueBytes: Int) {
+                keys &+= 1
+                bytes &+= UInt64(storedBytes(key: keyBytes, value: valueBytes))
+            }
+
+            mutating func remove(keyBytes: Int, recordBytes: Int) {
+                keys &-= 1
+                bytes &-= UInt64(storedBytes(key: keyBytes, value: recordBytes - RecordCheck.bytes))
+            }
         }
 
         /// Created with the first long key.
@@ -75,22 +85,34 @@
             return fields.count == 3 ? Totals(lastNode: fields[0], keys: fields[1], bytes: fields[2]) : nil
         }
 
-        /// Recounts damaged totals. No read depends on them, so no repair would replace them.
+        /// Recounts damaged totals. Reads ignore that damage, so no repair would replace them.
         private func totals() throws(EngineError) -> Totals {
             if let storedTotals { return storedTotals }
             var totals = Totals()
+            guard try hasKeys() else { return totals }
             let cursor = try LMDBLongKeyCursor(self, from: nil, reverse: false)
             while let key = cursor.key {
                 // A node has a higher number than its parent, so the highest one holds a value.
                 totals.lastNode = max(totals.lastNode, cursor.node)
-                totals.keys += 1
-                totals.bytes += UInt64(Self.storedBytes(key: key.count, value: cursor.valueBytes))
+                totals.add(keyBytes: key.count, valueBytes: cursor.valueBytes)
                 try cursor.advance()
             }
             return totals
         }
 
         var isEmpty: Bool { get throws(EngineError) { try !transaction.hasRow(database, prefix: prefix) } }
+
+        /// Unlike `isEmpty`, it throws if a damaged first row hides the family's other rows from a search.
+        func hasKeys() throws(EngineError) -> Bool {
+            let cursor = try transaction.openCursor(database)
+            defer { mdb_cursor_close(cursor) }
+            if try transaction.seek(cursor, toPrefix: prefix) != nil { return true }
+            var (key, value) = (MDB_val(), MDB_val())
+            guard mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == MDB_SUCCESS, key.buffer.starts(with: prefix) else {
+                return false
+            }
+            throw .corruption(place: "the first row of long keys is out of order")
+        }
 
         // MARK: - Writing
 
@@ -102,16 +124,20 @@
                 rows.append(rowKey(totals.lastNode, key.dropFirst(rows.count * Self.segmentBytes)))
             }
             let row = rows[rows.count - 1]
-            _ = try deduct(row, keyBytes: key.count, from: &totals)
+            // The checksum is ignored, so that a damaged value can be replaced.
+            if let old = try transaction.record(database, row) {
+                totals.remove(keyBytes: key.count, recordBytes: old.count)
+            }
             try row.withBytes { (row) throws(EngineError) in try transaction.put(database, row, value) }
-            totals.keys += 1
-            totals.bytes &+= UInt64(Self.storedBytes(key: key.count, value: value.count))
+            totals.add(keyBytes: key.count, valueBytes: value.count)
             try store(totals)
         }
 
         func delete(_ key: UnsafeRawBufferPointer) throws(EngineError) {
-            var (rows, totals) = try (path(to: key), totals())
-            guard try deduct(rows[rows.count - 1], keyBytes: key.count, from: &totals) else { return }
+            var rows = try path(to: key)
+            guard let record = try transaction.record(database, rows[rows.count - 1]) else { return }
+            var totals = try totals()
+            totals.remove(keyBytes: key.count, recordBytes: record.count)
             // The link to a node is removed with the node's last row.
             while let row = rows.popLast() {
                 try set(row, nil)
@@ -132,14 +158,6 @@
         /// Removes part of a dropped family, without following its links.
         func reclaim(rows: Int, bytes: Int) throws(EngineError) {
             try transaction.deleteFirst(database, prefix: prefix, rows: rows, bytes: bytes)
-        }
-
-        /// Returns false if the row does not exist. It ignores the checksum, so that a damaged value can be replaced.
-        private func deduct(_ row: [UInt8], keyBytes: Int, from totals: inout Totals) throws(EngineError) -> Bool {
-            guard let record = try transaction.record(database, row) else { return false }
-            totals.keys &-= 1
-            totals.bytes &-= UInt64(Self.storedBytes(key: keyBytes, value: record.count - RecordCheck.bytes))
-            return true
         }
 
         private func store(_ totals: Totals) throws(EngineError) {

@@ -173,7 +173,7 @@
             self.lower = lower
             self.upper = upper
             self.reverse = reverse
-            if let trie = owner.longKeys(of: family), try !trie.isEmpty {
+            if let trie = owner.longKeys(of: family), try trie.hasKeys() {
                 longKeys = try LMDBLongKeyCursor(trie, from: reverse ? upper : lower, reverse: reverse)
             } else {
                 longKeys = nil

@@ -121,7 +121,8 @@ extension World {
     mutating func checkTrimLimit(of entry: Entry, keys: [[UInt8]]) throws {
         let count = keys.count { $0.starts(with: Self.expiringPrefix.utf8) }
         if count > Self.trimsPerEntryMax { try violate("entry \(entry.index) trims the TTLs of \(count) long keys") }
-        if count > 0 { report.redis[.partialTrims] += 1 }
+        // Keys with a two-digit number reach the limit one key earlier.
+        if count >= Self.trimsPerEntryMax - 1 { report.redis[.partialTrims] += 1 }
     }
 
     /// The error's remedy must work.

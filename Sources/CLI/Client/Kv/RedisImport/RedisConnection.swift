@@ -133,7 +133,7 @@ private final class ReplyHandler: ChannelInboundHandler {
     private func lost(_ cause: String) -> RedisSourceError {
         let remedy =
             hasReceived
-            ? "check its log"
+            ? "check its log and its load"
             : "check the server, and whether it needs redis://, rediss:// or a client certificate (--from-tls-cert)"
         return RedisSourceError("Redis at \(address) \(cause); \(remedy)", isUnavailable: true)
     }
