@@ -36,8 +36,10 @@
                         for mask: UInt8 in [1, 2, 16, 32] {
                             var bytes = original
                             bytes[row + offset] ^= mask
-                            try bytes.write(to: file)
-                            try body(directory, "mask \(mask), byte \(offset) of the row at \(row)")
+                            try withTemporaryDirectory { copy in
+                                try bytes.write(to: URL(filePath: "\(copy)/data.mdb"))
+                                try body(copy, "mask \(mask), byte \(offset) of the row at \(row)")
+                            }
                         }
                     }
                 }

@@ -102,16 +102,27 @@
 
         var isEmpty: Bool { get throws(EngineError) { try !transaction.hasRow(database, prefix: prefix) } }
 
-        /// Unlike `isEmpty`, it throws if a damaged first row hides the family's other rows from a search.
+        /// Unlike `isEmpty`, it throws if the family has rows but a search does not find its totals row.
         func hasKeys() throws(EngineError) -> Bool {
             let cursor = try transaction.openCursor(database)
             defer { mdb_cursor_close(cursor) }
-            if try transaction.seek(cursor, toPrefix: prefix) != nil { return true }
-            var (key, value) = (MDB_val(), MDB_val())
-            guard mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == MDB_SUCCESS, key.buffer.starts(with: prefix) else {
+            return try prefix.withBytes { (prefix) throws(EngineError) in
+                func move(_ operation: MDB_cursor_op) throws(EngineError) -> UnsafeRawBufferPointer? {
+                    var (key, value) = (MDB_val(prefix), MDB_val())
+                    let code = mdb_cursor_get(cursor, &key, &value, operation)
+                    if code == MDB_NOTFOUND { return nil }
+                    try lmdbCheck(code, "cursor")
+                    return key.buffer
+                }
+                let first = try move(MDB_SET_RANGE)
+                if first?.elementsEqual(prefix) == true { return true }
+                // A search that a damaged key has misdirected ends at that row or at the next one.
+                let steps = first == nil ? [MDB_LAST, MDB_PREV] : [MDB_NEXT, MDB_PREV, MDB_PREV, MDB_PREV]
+                for step in steps where try move(step)?.starts(with: prefix) == true {
+                    throw .corruption(place: "the first row of long keys is unreachable")
+                }
                 return false
             }
-            throw .corruption(place: "the first row of long keys is out of order")
         }
 
         // MARK: - Writing

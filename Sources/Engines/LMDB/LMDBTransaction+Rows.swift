@@ -74,7 +74,7 @@
         }
 
         /// Returns the size of the first row with the prefix.
-        func seek(_ cursor: OpaquePointer, toPrefix prefix: [UInt8]) throws(EngineError) -> Int? {
+        private func seek(_ cursor: OpaquePointer, toPrefix prefix: [UInt8]) throws(EngineError) -> Int? {
             try prefix.withBytes { (prefix) throws(EngineError) in
                 var (key, value) = (MDB_val(prefix), MDB_val())
                 let code = mdb_cursor_get(cursor, &key, &value, prefix.isEmpty ? MDB_FIRST : MDB_SET_RANGE)
