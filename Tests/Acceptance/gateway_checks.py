@@ -174,7 +174,9 @@ def gateway_proxies_with_roles_and_restarts_without_the_controller(engine):
             client("AUTH", "app", PASSWORD)
             expect([client("INCR", f"key{n}") for n in range(20)], list(range(1, 21)))
             require("NOPERM" in client("GET", "other"), "the role does not apply")
-            expect(cluster.https("anonymous", host.http_port, "/readyz").status, 200)
+            # The keys above lie in every second shard, so they may not have needed this host's replica.
+            wait_for("readiness", lambda: cluster.https("anonymous", host.http_port, "/readyz").status == 200, 20)
+            expect([client("INCR", f"key-{n}-new") for n in range(20)], [1] * 20)
 
             # Without a map, it has no source for the users, and must not take that for disabled authentication.
             host.crash()
