@@ -156,11 +156,12 @@ def check_dashboard(operator, login=""):
 
     follow_page(operator, "dashboard.md")
     wait_for("six healthy nodes on the dashboard", lambda: fetch("metrics")["healthyNodes"] == 6)
-    require(fetch("keys/get?key=user:7").get("value") == "name 7", "the dashboard cannot read keys")
+    response = fetch("keys/get?key=user:7")
+    require(response.get("value") == "name 7", f"the dashboard cannot read keys: {response}")
     operator.run("kill $!; wait $!")
 
 
-@check(["rocksdb"], slow="it installs the package on three hosts")
+@check(["rocksdb"], slow="it installs the package on three hosts", alone="nodes must hash a password within 5 s")
 def deployment_guide_supports_security_and_dashboard_pages(engine):
     with HostNetwork() as network:
         for host in ("db1", "db2", "db3"):
