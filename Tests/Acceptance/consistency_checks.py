@@ -96,6 +96,25 @@ def consistency_check_repairs_a_different_shard_on_every_replica(engine):
         require(not any(row["snapshotsInstalled"] for row in cluster.status()), "a replica lost its log")
 
 
+@check(engines=["mixed"], waits=True)
+def consistency_damaged_replicas_leave_leadership_to_the_healthy_one(engine):
+    with filled_cluster(engine, shards=4) as cluster:
+        *damaged, healthy = cluster.group(100)
+        # These files delay the repairs, which need a directory of that name.
+        blockers = [Path(node.directory, "set-aside") for node in damaged]
+        for node, key in zip(damaged, ["k1", "k2"]):
+            lose_key(node, key)
+        make_leader(damaged[0])
+        for blocker in blockers:
+            blocker.touch()
+        require(len(run_check(cluster)[1]) == 2, "the check must find both damaged replicas")
+        wait_for("the healthy replica to lead", lambda: cluster.leader(100) is healthy, 30)
+        for blocker in blockers:
+            blocker.unlink()
+        wait_for("repairs", lambda: all(status(node)["consistency"]["repairs"] == 1 for node in damaged))
+        require_healed(cluster)
+
+
 @check(engines=["sqlite"])
 def consistency_background_check_sets_the_old_rows_aside(engine):
     with filled_cluster(engine, interval=1) as cluster:

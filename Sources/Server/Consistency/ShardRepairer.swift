@@ -28,7 +28,7 @@ struct ShardRepairer: Sendable {
             let pending: [(key: CheckScope, value: ReplicaMarks.Quarantine)] =
                 node.integrity.marks.quarantined.sorted { $0.key < $1.key }
             if !pending.isEmpty, host.status.role == .leader {
-                host.handOver()
+                await giveUpLeadership(on: host)
             } else if !pending.isEmpty, retryAt <= .now {
                 // A scope that cannot be repaired must not block the others.
                 let (scope, mark): (CheckScope, ReplicaMarks.Quarantine) = pending[failures % pending.count]
@@ -46,6 +46,15 @@ struct ShardRepairer: Sendable {
             }
             await Tick.wait(Self.pollInterval)
         }
+    }
+
+    /// Prefers an undamaged successor, because a damaged one would transfer leadership back.
+    private func giveUpLeadership(on host: ReplicaHost<GroupMachine>) async {
+        // Other replicas request their repair checkpoints at the same interval. Without jitter, a transfer could
+        // interrupt every one of those requests.
+        try? await Task.sleep(for: Self.pollInterval * Double.random(in: 0.2...0.8))
+        guard let successor = await node.fitSuccessor(needsSpace: true) else { return host.handOver() }
+        host.transferLeadership(to: successor)
     }
 
     private func cancelRepair() async {

@@ -11,23 +11,26 @@ extension Node {
     func checkCertificate() { alarms[.invalidCertificate] = options.tls?.certificates.expiryProblem }
 
     /// A leader with an expired certificate or a full disk gives way to a voter that can serve more, if there is one.
-    ///
-    /// It asks over the connections of the peer probe, since an expired certificate opens no new ones.
     func transferLeadershipIfUnfit() async {
         let isExpired = alarms[.invalidCertificate] != nil
-        guard isExpired || space.isShort, let host, case let replica = host.status, replica.role == .leader else {
-            return
-        }
+        guard isExpired || space.isShort, let successor = await fitSuccessor(needsSpace: !isExpired) else { return }
+        let cause = isExpired ? "certificate is no longer valid" : "disk is full"
+        log.info("this node's \(cause); transferring leadership to node \(successor)")
+        host?.transferLeadership(to: successor)
+    }
+
+    /// A voter that would keep leadership. Returns `nil` if there is none, or if this node does not lead.
+    ///
+    /// It asks over the connections of the peer probe, since an expired certificate opens no new ones.
+    func fitSuccessor(needsSpace: Bool) async -> ReplicaID? {
+        guard let replica = host?.status, replica.role == .leader else { return nil }
         let candidates = RoomSuccessor.candidates(
             for: id, in: replica.membership, live: replica.live, matches: replica.matches)
         let successor = await RoomSuccessor.first(among: candidates) { member in
             guard let found = await identify(address(of: member)), found.id == member.id else { return false }
-            return !found.declinesLeadership && found.blockedAt == 0 && (isExpired || !found.isShortOfSpace)
+            return !found.declinesLeadership && found.blockedAt == 0 && !(needsSpace && found.isShortOfSpace)
         }
-        guard let successor else { return }
-        let cause = isExpired ? "certificate is no longer valid" : "disk is full"
-        log.info("this node's \(cause); transferring leadership to node \(successor.id)")
-        host.transferLeadership(to: successor.id)
+        return successor?.id
     }
 
     /// Returns once the target leads. Without a target, it picks the most up-to-date other voter.
