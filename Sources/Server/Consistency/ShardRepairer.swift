@@ -53,8 +53,12 @@ struct ShardRepairer: Sendable {
         // Other replicas request their repair checkpoints at the same interval. Without jitter, a transfer could
         // interrupt every one of those requests.
         try? await Task.sleep(for: Self.pollInterval * Double.random(in: 0.2...0.8))
-        guard let successor = await node.fitSuccessor(needsSpace: true) else { return host.handOver() }
-        host.transferLeadership(to: successor)
+        if let successor = await node.fitSuccessor(needsSpace: true) {
+            host.transferLeadership(to: successor)
+            // It may be too far behind to take over.
+            if await node.waitForReplica(upTo: Self.pollInterval, until: { $0.role != .leader }) { return }
+        }
+        host.handOver()
     }
 
     private func cancelRepair() async {
