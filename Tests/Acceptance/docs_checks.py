@@ -38,6 +38,12 @@ def code_blocks(page: str, language: str) -> str:
     return text
 
 
+def readme_section(heading: str) -> str:
+    text = (REPOSITORY / "README.md").read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    require(text, f"README.md has no section {heading!r}")
+    return text
+
+
 def anchors(page: Path) -> set[str]:
     headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
     return {re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings}
@@ -124,13 +130,33 @@ def docs_name_release_commits_only_in_upgrade_table(engine: str) -> None:
 
 
 @check(["rocksdb"])
-def docs_readme_commands_run(engine: str) -> None:
-    run_transcript(code_blocks("README.md", "console"))
+def readme_commands_dashboard_and_getting_started_run_in_sequence(engine: str) -> None:
+    dashboard = re.findall(r"<(http://localhost:\d+)>", readme_section("Dashboard"))[0]
+    fetch = "python3 -c 'import sys, urllib.request as web; print(web.urlopen(sys.argv[1]).read().decode())'"
+    run_transcript(
+        code_blocks("README.md", "console")
+        + "$ until [ $(flotilla controller query | grep -c ': group 101$') = 32 ]; do sleep 1; done\n"
+        + f"$ {fetch} {dashboard} | grep '<title>'\n"
+        + f"$ until {fetch} {dashboard}/api/hosts | grep lmdb; do sleep 0.5; done\n"
+        + code_blocks("docs/guides/redis.md", "console")
+        + code_blocks("docs/guides/getting-started.md", "console"))
 
 
 @check(["rocksdb"])
-def docs_getting_started_commands_run(engine: str) -> None:
-    run_transcript(code_blocks("docs/guides/getting-started.md", "console"))
+def readme_cluster_starts_with_certificates(engine: str) -> None:
+    """Each host has its own working directory, and a loopback address instead of its name."""
+    commands = re.findall(r"(?m)^flotilla (?:start|init) [^#\n]*", readme_section("Run a cluster"))
+    start, init = (re.sub(r"\bdb(\d)", r"127.0.0.\1", command) for command in commands)
+    steps = ["flotilla cert create-ca --certs-dir certs", "flotilla cert create-client admin --certs-dir certs"]
+    for host in ("127.0.0.1", "127.0.0.2", "127.0.0.3"):
+        steps.append(f"flotilla cert create-node {host} --certs-dir certs --out {host}/certs")
+        steps.append(f"env --chdir {host} {start.replace('--listen 127.0.0.1', f'--listen {host}')} &")
+    steps += [
+        init,
+        "flotilla kv put hello world --endpoints 127.0.0.2:5000 --certs-dir certs\nOK",
+        "flotilla kv get hello --endpoints 127.0.0.3:5000 --certs-dir certs\nworld",
+    ]
+    run_transcript("".join(f"$ {step}\n" for step in steps))
 
 
 @check(["rocksdb"])
