@@ -8,22 +8,39 @@ internal import RaftLog
 /// Exports of a shard group's state, checked against the other replicas at the same log index.
 extension ReplicaComparer: ExportVerifier {
     private static let disputedSnapshotDelay: Duration = .seconds(5)
+    /// Covers an election. It is short, because the group may need the receiver for its quorum.
+    private static let confirmationTimeout: Duration = .seconds(3)
+    private static let confirmationRetryDelay: Duration = .milliseconds(200)
 
     func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
         guard try node.activeVersion().supports(.quorumConfirmation) else { return try await export(nil) }
         if let refusal = node.integrity.marks.refusal(of: nil) { throw refusal }
-        // A leader retries a refused snapshot at once, and each attempt scans every replica.
-        if receiver != nil, node.integrity.hasDispute { try await Task.sleep(for: Self.disputedSnapshotDelay) }
-        if let receiver { node.host?.retainLog(for: receiver) }
-        let index: LogIndex
-        do { index = try await checkpoint() } catch {
-            // The group may be unable to commit until the receiver has this snapshot.
-            guard receiver != nil else { throw error }
-            var offer: ExportOffer = try await export(nil)
-            offer.isUnverified = true
-            return offer
+        guard let receiver else {
+            let index = try await checkpoint()
+            return try await verify(.backup, of: nil, at: index, for: nil, export)
         }
-        return try await verify(receiver == nil ? .backup : .snapshot, of: nil, at: index, for: receiver, export)
+        // A leader retries a refused snapshot at once, and each attempt scans every replica.
+        if node.integrity.hasDispute { try await Task.sleep(for: Self.disputedSnapshotDelay) }
+        return try await snapshotExport(for: receiver, export)
+    }
+
+    /// Offers an unverified snapshot only after `confirmationTimeout`, so that an election or a restart causes none.
+    private func snapshotExport(for receiver: ReplicaID, _ export: @escaping Export) async throws -> ExportOffer {
+        let deadline = ContinuousClock.now + Self.confirmationTimeout
+        while true {
+            node.host?.retainLog(for: receiver)
+            if let index = try? await checkpoint() {
+                let offer = try await verify(.snapshot, of: nil, at: index, for: receiver, export)
+                guard offer.isUnverified, ContinuousClock.now < deadline else { return offer }
+                node.exports.close(offer.id)
+            } else if ContinuousClock.now >= deadline {
+                // The group may be unable to commit until the receiver has this snapshot.
+                var offer = try await export(nil)
+                offer.isUnverified = true
+                return offer
+            }
+            try await Task.sleep(for: Self.confirmationRetryDelay)
+        }
     }
 
     /// Exports a migrating shard while the other voters scan theirs, and offers it only if a quorum agrees.
