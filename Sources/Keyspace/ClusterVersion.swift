@@ -14,9 +14,11 @@ public struct ClusterVersion: RawRepresentable, Sendable, Hashable, Comparable, 
     public static let v3: ClusterVersion = ClusterVersion(rawValue: 3)
     /// Release 0.3.0.
     public static let v4: ClusterVersion = ClusterVersion(rawValue: 4)
+    /// Release 0.4.0.
+    public static let v5: ClusterVersion = ClusterVersion(rawValue: 5)
 
     /// The newest version that this build supports.
-    public static let newest: ClusterVersion = .v4
+    public static let newest: ClusterVersion = .v5
     /// The versions at which this build can run.
     public static let supported: ClosedRange<ClusterVersion> = v2...newest
 

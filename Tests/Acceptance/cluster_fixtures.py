@@ -89,6 +89,11 @@ def has_users(binary: str) -> bool:
     return b"--certs-dir" in subprocess.check_output([binary, "group", "serve", "--help"])
 
 
+def has_hosts(binary: str) -> bool:
+    """Whether the binary has managed hosts and watches, which came with release 0.3.0."""
+    return b"\n  start " in subprocess.check_output([binary, "--help"])
+
+
 def populate(cluster: Cluster) -> None:
     for key in EXPIRING_KEYS:
         cluster.run("kv", "put", key, "has a TTL", "--ttl", LONG_TTL)
@@ -158,7 +163,7 @@ def main(binary: str, origin: str) -> None:
     with tempfile.TemporaryDirectory() as output:
         for engine in MIXED:
             write_fixtures(engine, Path(output))
-        if b"\n  start " in subprocess.check_output([binary, "--help"]):
+        if has_hosts(binary):
             script = Path(__file__).with_name("host_fixture.sh")
             subprocess.run(["unshare", "--net", "--mount", "--map-root-user", script, binary, output], check=True)
         for fixture in sorted(Path(output).iterdir()):

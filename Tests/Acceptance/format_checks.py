@@ -4,14 +4,25 @@ import json
 import shutil
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 
 from checks import check
 from cluster_fixtures import PASSWORD, STORE, fixture_cluster, format_in, read_keys, unpack
 from docs_checks import run_transcript
-from harness import MIXED, PROGRAM, Cluster, require
+from harness import MIXED, PROGRAM, Cluster, preloaded, require
 
-DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6}
+DIRECTORY_FORMAT_OF_ARCHIVE = {1: 4, 2: 5, 3: 6, 4: 7}
+SHIFTED_CLOCK = """
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    int result = syscall(SYS_clock_gettime, clock, time);
+    if (result == 0 && clock == CLOCK_REALTIME) time->tv_sec += %d;
+    return result;
+}
+"""
 
 
 def small_cluster(engine: str, secure: bool = False) -> Cluster:
@@ -132,3 +143,28 @@ def hosts_start_and_restore_from_every_directory_format(engine: str) -> None:
             f"$ tar -xf '{fixture}'\n$ flotilla start &\n{read}$ kill $!; wait\n"
             "$ flotilla start --data-dir new --join 127.0.0.1:50051 &\n"
             f"$ flotilla init --from $PWD/backups --timeout 60\n{read}")
+
+
+@check(["sqlite"])
+def recorded_hosts_keep_their_registry_and_resume_a_watch(engine: str) -> None:
+    """Watch history lasts 10 minutes, so the host's clock continues from the time of the recording."""
+    fixtures = sorted(STORE.glob("host-directory-*-version-*"))
+    require(fixtures, "fixtures are missing")
+    resume = (
+        "$ exec 3< <(exec timeout 60 flotilla kv watch --prefix watched/ --from $(<watch-token) --timeout 60)\n"
+        "$ head -n 2 <&3; kill $!\nput\twatched/after\t2\ndelete\twatched/after\n")
+    for fixture in fixtures:
+        with tempfile.TemporaryDirectory() as path:
+            unpack(fixture / "host.tar.gz", path)
+            host_file = Path(path, "flotilla-host/HOST")
+            before = json.loads(host_file.read_text())["registry"]
+            shift = int((fixture / "stopped-at.txt").read_text()) + 2 - int(time.time())
+            run_transcript(
+                f"$ cd '{path}'; export LD_PRELOAD='{preloaded(path, SHIFTED_CLOCK % shift)['LD_PRELOAD']}'\n"
+                "$ flotilla start &\n$ flotilla kv delete watched/after --timeout 60\n"
+                f"$ flotilla upgrade status 2>&1 | grep 'cluster version {fixture.name.rpartition('-')[2]}'\n{resume}"
+                f"$ flotilla upgrade finalize --timeout 60\n{resume}"
+                f"$ while grep -q '\"revision\":{before['revision']},' '{host_file}'; do sleep 0.1; done")
+            after = json.loads(host_file.read_text())["registry"]
+            for field in ("id", "clusterID", "settings", "groups", "backup"):
+                require(after[field] == before[field], f"{fixture}: {before[field]} became {after[field]}")

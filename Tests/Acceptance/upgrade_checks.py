@@ -1,5 +1,6 @@
 """Cluster versions, with this build alone. scripts/check upgrade runs past releases."""
 
+import json
 import signal
 import urllib.error
 import urllib.request
@@ -64,8 +65,8 @@ def serve_http(node):
 @check(engines=["mixed"])
 def upgrade_new_cluster_starts_at_newest_version(engine):
     with Cluster(engine, groups=(100,)).up() as cluster:
-        wait_for("version 4", lambda: upgrade_state(cluster) == "finalized")
-        require({directory_format(node) for node in cluster.nodes} == {6}, "a directory is not at format 6")
+        wait_for("version 5", lambda: upgrade_state(cluster) == "finalized")
+        require({directory_format(node) for node in cluster.nodes} == {7}, "a directory is not at format 7")
         cluster_id = controller_maps(cluster)[0].cluster_id
         old_requests = [
             (0, "Controller/ReportGroup", rpc.controller_pb2.ReportGroupRequest(gid=100)),
@@ -79,7 +80,7 @@ def upgrade_new_cluster_starts_at_newest_version(engine):
                 response = rpc.unary(node.address, method, request, rpc.peer_pb2.CloseExportResponse)
             except rpc.Refused as refusal:
                 response = refusal
-            require("version 4" in str(response), f"{method} from an old build: {response}")
+            require("version 5" in str(response), f"{method} from an old build: {response}")
 
 
 @check(engines=["sqlite"])
@@ -112,7 +113,7 @@ def upgrade_keeps_version_3_features_before_finalization(engine):
         wait_for("a pending finalization", lambda: upgrade_state(cluster) == "ready")
         require(formats("before") == ({5}, 2), "release 0.2.0 cannot take over")
         cluster.run("upgrade", "finalize", "--timeout", "50")
-        require(formats("after") == ({6}, 3), "release 0.2.0 is not locked out")
+        require(formats("after") == ({7}, 4), "release 0.2.0 is not locked out")
         require_version_3_features(cluster)
 
 
@@ -137,7 +138,7 @@ def upgrade_finalize_needs_every_node(engine):
             cluster.wait_settled()
         writers.verify()
         require(upgrade_state(cluster) == "finalized", "the upgrade is not finalized")
-        require("flotilla_cluster_version 4" in fetch("/metrics"), "version 4 is not in /metrics")
+        require("flotilla_cluster_version 5" in fetch("/metrics"), "version 5 is not in /metrics")
 
 
 @check(engines=["sqlite"])
@@ -213,3 +214,24 @@ def join_checks_its_nodes_on_every_attempt(engine):
         for _ in range(60):
             code, _, error = cluster.cli("controller", "join", f"100={address},{alias}")
             require(code == 1 and "same node" in error, f"exit {code}: {error}")
+
+
+@check(engines=["lmdb"], alone="a node must restart within 3 s")
+def snapshot_during_a_restart_is_unverified_only_if_the_member_stays_down(engine):
+    with Cluster(engine, groups=(100,), controllers=1, shards=2).up() as cluster:
+        cluster.run("upgrade", "finalize", "--timeout", "50")
+        restarted = cluster.leader(100)
+        sender, receiver = (node for node in cluster.group(100) if node is not restarted)
+        request = rpc.peer_pb2.OpenExportRequest(
+            cluster_id=controller_maps(cluster)[0].cluster_id, gid=100,
+            snapshot_for=bytes.fromhex(json.loads(Path(receiver.directory, "FLOTILLA").read_text())["incarnation"]),
+            newest_version=cluster.json("upgrade", "status")["activeVersion"])
+
+        def export():
+            return rpc.unary(sender.address, "Peer/OpenExport", request, rpc.peer_pb2.Export, timeout=60)
+
+        restarted.kill()
+        restarted.start()
+        require(not export().unverified, "a restart made the snapshot unverified")
+        restarted.kill()
+        require(export().unverified, "a snapshot without a second copy counts as verified")

@@ -43,7 +43,8 @@ extension ClusterVersion {
         switch self {
         case ...ClusterVersion.v2: 4
         case .v3: 5
-        default: 6
+        case .v4: 6
+        default: 7
         }
     }
 
@@ -52,7 +53,8 @@ extension ClusterVersion {
         switch directoryFormat {
         case ...4: self = .v2
         case 5: self = .v3
-        default: self = .v4
+        case 6: self = .v4
+        default: self = .v5
         }
     }
 }

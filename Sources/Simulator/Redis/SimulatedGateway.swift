@@ -4,7 +4,8 @@ internal import Keyspace
 
 /// A managed host's gateway. It runs beside a controller node, and shares that node's crashes, pauses and partitions.
 final class SimulatedGateway: SimulatedHost, GatewayPeer, @unchecked Sendable {
-    let knownVersion: ClusterVersion = .newest
+    /// A lower bound on the controller's version.
+    var knownVersion: ClusterVersion = ClusterFeature.managedHosts.version
 
     var refusal: KvError? { node.map == nil ? KvError(.unavailable, "the host is not initialized") : nil }
 }

@@ -25,10 +25,12 @@ extension World {
         let group = (shell as? SimulatedReplica<GroupMachine>).map {
             SimulatedGroupHost(nodes[node], index: node, $0, outbox)
         }
-        guard group != nil || initialVersion == .newest else { return nil }
+        guard group != nil || initialVersion.supports(.managedHosts) else { return nil }
         let host: SimulatedHost = group ?? SimulatedGateway(nodes[node], index: node, outbox)
+        let gateway = host as? SimulatedGateway
+        gateway?.knownVersion = initialVersion
         let pipeline = RequestPipeline(
-            host, group: group, gateway: host as? SimulatedGateway, forwardsByDefault: group == nil,
+            host, group: group, gateway: gateway, forwardsByDefault: group == nil,
             historySignal: (shell as? SimulatedReplica<GroupMachine>)?.machine.historyObserver as? HistorySignal,
             watchLimits: watchLimits)
         let forwarder = newClient(clients.count, life: 1)

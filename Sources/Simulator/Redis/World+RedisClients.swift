@@ -50,7 +50,8 @@ extension World {
     }
 
     private mutating func connect(isStandalone: Bool = false) {
-        if initialVersion == .newest, chance(25), let gateway = groups[.controller].nodes.randomElement(using: &random)
+        if initialVersion.supports(.managedHosts), chance(25),
+            let gateway = groups[.controller].nodes.randomElement(using: &random)
         {
             return connect(to: gateway, isProxy: true, isStandalone: isStandalone)
         }

@@ -11,15 +11,15 @@ internal import RaftLog
 extension World {
     private static let requestTimeout: UInt64 = 1_000
 
-    /// The version at which groups bootstrap. Outside the `upgrade` scenario, half of the seeds stay at an old version,
+    /// The version at which groups bootstrap. Outside the `upgrade` scenario, most seeds stay at an old version,
     /// like a cluster that is never finalized.
     var initialVersion: ClusterVersion {
-        switch options.seed % (options.upgrades ? 2 : 4) {
-        case _ where isManaged || (options.watches || options.deletesInBulk) && !options.upgrades: .newest
-        case 0: .v2
-        case 1: .v3
-        default: .newest
-        }
+        let seed = options.seed
+        let early: ClusterVersion = seed % 2 == 0 ? .v2 : .v3
+        if options.upgrades { return seed % 3 == 2 ? .v4 : early }
+        let needsVersion4 = isManaged || options.watches || options.deletesInBulk
+        if !needsVersion4, seed % 4 < 2 { return early }
+        return seed % 8 < 4 ? .newest : .v4
     }
 
     func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {
