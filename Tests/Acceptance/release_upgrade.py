@@ -1,18 +1,23 @@
 """The scenarios of scripts/check upgrade: release_upgrade.py rolling|full-stop OLD_BINARY"""
 
 import contextlib
+import json
 import shutil
 import signal
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
 
-from cluster_fixtures import has_users
+from cluster_fixtures import format_in, has_hosts, has_users
 from harness import PROGRAM, Cluster, Writers, require, wait_for
+from managed_cluster import ManagedCluster
 from stored_rows import directory_format
 from upgrade_checks import KEYS, controller_maps, upgrade_state, wait_for_one_map
-from version_features import PROXY, require_version_3_features
+from version_features import PROXY, require_version_3_features, require_version_4_features
 
 
 def run_old(old, *arguments):
@@ -30,18 +35,23 @@ def restart(node, binary, how=signal.SIGTERM):
     node.start()
 
 
+def has_caught_up(node):
+    """Reads the commit index anew each time: a node that has only reached an earlier one may still need a snapshot."""
+    if not node_status(node)["healthy"]:
+        return False
+    commit = max(node_status(peer)["commitIndex"] for peer in node.cluster.group(node.gid) if peer is not node)
+    return node_status(node)["lastApplied"] >= commit
+
+
 def roll(nodes, binary):
     """Restarts one node at a time, every second one with kill -9, and waits until it has caught up."""
     for position, node in enumerate(nodes):
         restart(node, binary, signal.SIGKILL if position % 2 else signal.SIGTERM)
-        commit = max(node_status(peer)["commitIndex"] for peer in node.cluster.group(node.gid) if peer is not node)
-        wait_for(
-            f"{node.address} to catch up",
-            lambda node=node, commit=commit: (row := node_status(node))["healthy"] and row["lastApplied"] >= commit)
+        wait_for(f"{node.address} to catch up", partial(has_caught_up, node))
 
 
 @contextlib.contextmanager
-def workload(cluster):
+def workload(cluster, migrates=True):
     """Appends, transactions with TTLs, and migrations. Any client error or lost write fails the run."""
     stop = threading.Event()
 
@@ -62,26 +72,30 @@ def workload(cluster):
         cluster.wait_settled()
 
     with Writers(cluster, count=8, rest=0.01) as writers, ThreadPoolExecutor() as pool:
-        tasks = [pool.submit(repeat, step) for step in (transact, migrate)]
+        tasks = [pool.submit(repeat, step) for step in ((transact, migrate) if migrates else (transact,))]
         try:
             yield
         finally:
             stop.set()
-    transactions, migrations = (task.result() for task in tasks)
+    transactions, *migrations = (task.result() for task in tasks)
     writers.verify()
     expected = {"{t}count": str(transactions), **{f"{{t}}long{number}": "x" for number in range(transactions)}}
     wait_for("exactly the keys with a long TTL", lambda: expected == {
-        key: value for key, value in cluster.contents().items() if key.startswith("{t}")})
+        pair["key"]: pair["value"] for pair in cluster.json("kv", "scan", "--prefix", "{t}", "--limit", "1000000")})
     require(0 < float(cluster.run("kv", "ttl", "{t}long0")) <= 3600, "a TTL was lost")
-    for gid in (100, 101):
-        cluster.wait_replicas_agree(gid)
-    wait_for_one_map(cluster, 0)
-    print(f"{writers.total()} appends, {transactions} transactions, {migrations} migrations: none lost, hashes equal")
+    for gid in cluster.query()["groups"]:
+        cluster.wait_replicas_agree(int(gid))
+    print(f"{writers.total()} appends, {transactions} transactions, {sum(migrations)} manual migrations: none lost")
 
 
 def require_refusal(cluster, arguments, text):
     code, _, error = cluster.cli(*arguments)
     require(code == 1 and text in error, f"{arguments}: exit {code}: {error}")
+
+
+def require_no_alarm(cluster):
+    alarms = [line for line in cluster.warnings() if "alarm" in line]
+    require(not alarms, f"a healthy upgrade raised an alarm: {alarms}")
 
 
 def old_build_reads_backup(cluster, old, name):
@@ -98,7 +112,8 @@ def rolling(old):
             print("roll forward")
             roll(nodes[:-1], PROGRAM)
             require_refusal(cluster, ["upgrade", "finalize"], last.address)
-            require_refusal(cluster, ["kv", "watch", "--prefix", "k"], "upgrade finalize")
+            if not has_hosts(old):
+                require_refusal(cluster, ["kv", "watch", "--prefix", "k"], "upgrade finalize")
             roll([last], PROGRAM)
             require(upgrade_state(cluster) == "ready", "finalization is not pending")
             require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")
@@ -109,8 +124,9 @@ def rolling(old):
             print("finalize")
             cluster.run("upgrade", "finalize", "--timeout", "50")
             roll(nodes[:3], PROGRAM)
+        wait_for_one_map(cluster, 0)
         require(not old_build_reads_backup(cluster, old, "after"), "the old build accepts a finalized backup")
-        require(not any("alarm" in line for line in cluster.warnings()), "a healthy upgrade raised an alarm")
+        require_no_alarm(cluster)
         last.kill()
         code, output = run_old(old, *last.arguments())
         require(code == 1 and "format" in output, f"the old build opened a finalized directory: {output}")
@@ -124,6 +140,89 @@ def rolling(old):
         wait_for("the replacement", lambda: cluster.run(*replace))
         require(directory_format(last) == directory_format(nodes[0]), "the new member has an old directory format")
         print("the old build can neither open a directory nor join")
+
+
+def roll_hosts(hosts, binary):
+    """The manual's rolling restart, except that every second host crashes."""
+    for position, host in enumerate(hosts):
+        cluster = host.cluster
+        wait_for(f"a quorum without {host.address}", partial(cluster.run, "health", "--can-stop", host.address))
+        if position % 2:
+            host.crash()
+        restart(host, binary)
+        wait_for("a healthy cluster", partial(cluster.run, "health"))
+        require_version_4_features(host)
+
+
+@contextlib.contextmanager
+def watching_transactions(cluster, old):
+    """A watcher of the old release must see each of the workload's transactions once, and in order."""
+    cluster.run("kv", "put", "{t}count", "0")
+    output = Path(cluster.path, "watch.out")
+
+    def counts():
+        return [int(line.split("\t")[2]) for line in output.read_text().splitlines()]
+
+    command = [old, "kv", "watch", "{t}count", "--initial", "--timeout", "60"]
+    with output.open("w") as file, subprocess.Popen(command, stdout=file, env=cluster.environment()) as watcher:
+        try:
+            wait_for("the watch", counts)
+            yield
+            wait_for("every change", lambda: counts() == list(range(int(cluster.get("{t}count")) + 1)))
+        finally:
+            watcher.kill()
+
+
+def wait_for_scheduled_backup(cluster):
+    """Waits for a verified backup that starts after this call."""
+    now = time.time() * 1000
+
+    def probe():
+        schedule = json.loads(Path(cluster.hosts[0].directory, "HOST").read_text())["registry"]["backup"]
+        return schedule["backups"][-1]["startedAt"] > now
+    wait_for("a scheduled backup", probe, 120)
+
+
+def managed_hosts(old):
+    if not has_hosts(old):
+        print("the old build has no managed hosts")
+        return
+    with ManagedCluster("mixed", hosts=3) as cluster:
+        def formats():
+            return {format_in(path) for path in Path(cluster.path).glob("host-*/replicas/*/FLOTILLA")}
+
+        cluster.server, hosts = old, cluster.hosts
+        cluster.init()
+        cluster.run("backup", "schedule", "--every", "10s", "--keep", "2", "--to", f"{cluster.path}/scheduled")
+        old_format = max(formats())
+        with watching_transactions(cluster, old), workload(cluster, migrates=False):
+            print("hosts: roll forward")
+            roll_hosts(hosts[:-1], PROGRAM)
+            require_refusal(cluster, ["upgrade", "finalize"], "upgrade or remove")
+            roll_hosts(hosts[-1:], PROGRAM)
+            print("hosts: add one, so that the old build must take over new groups and migrated shards")
+            cluster.add_host().start()
+            cluster.wait_placed(lambda _: len(set(cluster.query()["shards"])) == 4, seconds=300)
+            require(upgrade_state(cluster) == "ready" and formats() == {old_format}, "rollback has ended")
+            require(old_build_reads_backup(cluster, old, "before"), "the old build cannot read the backup")
+            wait_for_scheduled_backup(cluster)
+            print("hosts: roll back")
+            roll_hosts(hosts, old)
+            wait_for_scheduled_backup(cluster)
+            print("hosts: roll forward")
+            roll_hosts(hosts[::-1], PROGRAM)
+            print("hosts: finalize")
+            cluster.run("upgrade", "finalize", "--timeout", "50")
+            roll_hosts(hosts[:2], PROGRAM)
+            wait_for_scheduled_backup(cluster)
+        require(min(formats()) > old_format, "a replica's directory still admits the old build")
+        require(not old_build_reads_backup(cluster, old, "after"), "the old build accepts a finalized backup")
+        require_no_alarm(cluster)
+        restart(hosts[0], old)
+        wait_for("the old build's refusal", lambda: "use the newer program" in hosts[0].log_text())
+        restart(hosts[0], PROGRAM)
+        wait_for("a healthy cluster", partial(cluster.run, "health"))
+        print("hosts: the old build cannot open a finalized replica")
 
 
 def enable_authentication(cluster):
@@ -252,7 +351,7 @@ def mixed_group(old):
 
 if __name__ == "__main__":
     scenarios = {
-        "rolling": [rolling, version_3_features, mixed_bootstrap, old_group],
+        "rolling": [managed_hosts, rolling, version_3_features, mixed_bootstrap, old_group],
         "full-stop": [full_stop, replayed_join, old_backup_tool, mixed_group],
     }
     for scenario in scenarios[sys.argv[1]]:

@@ -1,7 +1,4 @@
-"""Asserts that the features of a cluster version work.
-
-The cluster has authentication enabled and one group, 100, whose nodes are Redis proxies.
-"""
+"""Asserts that the features of a cluster version work."""
 
 import uuid
 from pathlib import Path
@@ -52,6 +49,7 @@ def require_batches(line, leader):
 
 
 def require_version_3_features(cluster):
+    """The cluster has authentication enabled and one group, 100, whose nodes are Redis proxies."""
     cluster.run("user", "add", "visitor", "--role", "readonly", "--no-password")
     leader = cluster.leader(100)
     for node in cluster.group(100):
@@ -77,3 +75,12 @@ def require_version_3_features(cluster):
     require(("480 bytes" in error) == (status["activeVersion"] == 3), f"a long key: exit {code}, {error}")
     inactive = status["inactiveProtections"]
     require(inactive == (VERSION_4_PROTECTIONS if status["activeVersion"] == 3 else []), f"inactive: {inactive}")
+
+
+def require_version_4_features(host):
+    """Through the stable addresses of a managed host without TLS."""
+    with Line(host.resp_port) as line:
+        require_replies(
+            line, ("SET @" + "k" * 600 + " v", b"+OK"), ("PFADD @p a b", b":1"), ("PFCOUNT @p", b":2"),
+            ("GEOADD @g -9.14 38.72 Lisbon", b":1"), ("EVAL SCRIPT 1 @h", b":1"))
+    host.cluster.run("lock", "--endpoints", host.address, "--timeout", "50", "feature", "--", "true")
