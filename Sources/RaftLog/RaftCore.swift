@@ -40,6 +40,9 @@ public struct RaftCore: Sendable {
         /// Work that nobody waits for is done once in a tick, in large batches: entries and read rounds for followers beyond a
         /// quorum, and what a follower applies. If a follower that is counted on stalls, clients wait for up to a tick.
         public var isThrifty = false
+        /// A replica that has just started campaigns without waiting for an election timeout, so that a new or restarted
+        /// group serves sooner. PreVote protects a live leader.
+        public var campaignsAtStart: Bool = false
         /// A known defect that is put back, for the simulator to find.
         package var plant: Plant?
 
@@ -83,6 +86,8 @@ public struct RaftCore: Sendable {
     // Time.
     var now: Milliseconds
     package var electionDeadline: Milliseconds = 0
+    /// Until this time, or the first leader or new term, pre-votes repeat at the heartbeat interval.
+    private var startup: (term: Term, until: Milliseconds)?
     var heartbeatDeadline: Milliseconds = 0
     var quorumDeadline: Milliseconds = 0
     var leaderHeardAt: Milliseconds?
@@ -199,6 +204,11 @@ public struct RaftCore: Sendable {
         invariant(applied <= log.last.index, "applied \(applied) is beyond the log's end \(log.last)")
         invariant(applied >= base.index, "applied \(applied) is before the log's base \(base)")
         resetElectionDeadline()
+        if configuration.campaignsAtStart, let turn = membership.voters.firstIndex(of: id) {
+            startup = (term, now + configuration.electionTimeout)
+            // Voters that start together take turns, to avoid a split vote.
+            electionDeadline = now + Milliseconds(turn) * configuration.heartbeatInterval
+        }
     }
 
     public var term: Term { hardState.term }
@@ -243,7 +253,8 @@ public struct RaftCore: Sendable {
     }
 
     mutating func resetElectionDeadline() {
-        let base = configuration.electionTimeout
+        if let startup, leader != nil || term != startup.term || now >= startup.until { self.startup = nil }
+        let base = startup == nil ? configuration.electionTimeout : configuration.heartbeatInterval
         let patience = Milliseconds.random(in: 0..<max(base, 1), using: &random)
         electionDeadline = now + base + (configuration.plant == .timeoutsNotRandom ? 0 : patience)
     }

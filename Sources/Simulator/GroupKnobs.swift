@@ -38,6 +38,7 @@ struct GroupKnobs {
         // From a copy: what else a seed draws doesn't depend on it.
         var ahead = random
         configuration.core.isThrifty = Bool.random(using: &ahead)
+        configuration.core.campaignsAtStart = Bool.random(using: &ahead)
         driver = configuration
         latePercent = pick([10, 20, 70])
         roundDelayMax = pick([0, 0, 1, 4])

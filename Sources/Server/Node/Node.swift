@@ -301,6 +301,7 @@ final class Node<Machine: StateMachine>: Sendable {
         configuration.driver.retainedEntries = options.retainedEntries
         configuration.driver.core.heartbeatInterval = Milliseconds(options.heartbeatInterval)
         configuration.driver.core.electionTimeout = Milliseconds(options.electionTimeout)
+        configuration.driver.core.campaignsAtStart = true
         configuration.driver.core.isThrifty = !options.isController
         if !options.isController {
             configuration.driver.timing = { [cachedVersion] payload, time in
