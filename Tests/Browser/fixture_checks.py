@@ -180,7 +180,8 @@ def large_cluster_is_bounded(browser):
 def hosts_page_shows_waits_as_text(browser):
     with Fixture(ticking=False) as fixture:
         open_page(browser, fixture.url, "hosts")
-        for wanted in ["<b>east</b>", "draining", "member, leader", "group 100 (waiting): no spare host"]:
+        for wanted in ["<b>east</b>", "draining", "member, leader", "group 100 (waiting): no spare host",
+                       "12 connections on 3 reporting hosts, commands 300/s", "GET"]:
             has(browser, "#panel", wanted)
         clean(browser)
 

@@ -238,6 +238,7 @@ class Cluster:
         return {"configCluster": {"configNum": self.config, "nodes": controller["nodes"], "leaderId": controller["leader"],
                                   "totalStorage": sum(node["storageBytes"] for node in controller["nodes"])},
                 "shardGroups": answer, "shardMap": {str(shard["shardId"]): shard["groupId"] for shard in self.shards},
+                "redisByHost": {node["address"]: node["redis"] for group in answer for node in group["nodes"] if node["redis"]},
                 "totalShards": len(self.shards), "updatedAt": stamp(self.collected)}
 
     def metrics(self):

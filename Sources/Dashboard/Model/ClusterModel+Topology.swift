@@ -55,7 +55,8 @@ extension ClusterModel {
                     bytes: reports.lazy.map(\.bytes).total, leaving: known[group.gid]?.isLeaving ?? false,
                     hasQuorum: group.hasQuorum, weight: Double((known[group.gid]?.weight ?? .one).rawValue) / 1_000)
             },
-            shardMap: shardMap, totalShards: config?.map.shardCount ?? 0, updatedAt: observedText)
+            shardMap: shardMap, totalShards: config?.map.shardCount ?? 0, updatedAt: observedText,
+            redisByHost: gateways.isEmpty ? nil : gateways.compactMapValues(Self.redis))
     }
 
     static func storage(_ group: GroupState) -> UInt64 {

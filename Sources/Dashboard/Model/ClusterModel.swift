@@ -44,6 +44,7 @@ public struct ClusterModel: Sendable {
     /// By gid.
     private(set) var groups: [GroupState] = []
     private var groupIndex: [GroupID: Int] = [:]
+    private(set) var gateways: [String: NodeTrack] = [:]
 
     /// Shards that nobody served when they were last looked at, though their group answers.
     private var idle: Set<ShardID> = []
@@ -94,6 +95,7 @@ public struct ClusterModel: Sendable {
         events.begin(at: now)
         observeConfig(observation.config, at: now)
         observeNodes(observation.nodes, at: now)
+        observeGateways(observation.gateways, at: now)
         disagreements.update(groups: groups, map: config?.map)
         observeTransfers()
         let found = idleShards
@@ -143,6 +145,16 @@ public struct ClusterModel: Sendable {
         controller = observed(0, controllers, answers[0] ?? [:], at: now)
         groups = next
         groupIndex = Dictionary(uniqueKeysWithValues: next.enumerated().map { ($1.gid, $0) })
+    }
+
+    private mutating func observeGateways(_ observations: [NodeObservation], at now: UInt64) {
+        var next: [String: NodeTrack] = [:]
+        for gateway in observations {
+            var track = gateways[gateway.address] ?? NodeTrack(gid: .controller, address: gateway.address)
+            track.observe(gateway.result, place: 0, presumedID: nil, at: now)
+            next[gateway.address] = track
+        }
+        gateways = next
     }
 
     /// Each address once: a map may be a stranger's.

@@ -4,7 +4,7 @@ public import Keyspace
 
 /// What a dashboard is told when it starts.
 public struct DashboardOptions: Sendable {
-    package typealias HostLister = @Sendable (ControllerClient) async throws -> (any Encodable & Sendable)?
+    package typealias HostLister = @Sendable (ControllerClient) async throws -> (any HostList)?
 
     public var listen: Address
     /// The controllers' addresses.
@@ -34,4 +34,10 @@ public struct DashboardOptions: Sendable {
         self.allowActions = allowActions
         self.hosts = hosts
     }
+}
+
+/// The body of `/api/hosts`.
+package protocol HostList: Encodable, Sendable {
+    /// The gRPC addresses of the hosts that may be running.
+    var addresses: [String] { get }
 }

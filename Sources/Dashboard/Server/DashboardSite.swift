@@ -8,7 +8,7 @@ package struct DashboardSite: Sendable {
     private let routes: Routes
 
     package init(_ options: DashboardOptions, version: String, log: Logger) {
-        let observer = Observer(options.controllers, security: options.security)
+        let observer = Observer(options.controllers, security: options.security, listHosts: options.listHosts)
         let settings = DashboardSettings(
             version: version, allowActions: options.allowActions,
             updateIntervalMs: UInt64(options.interval / .milliseconds(1)))

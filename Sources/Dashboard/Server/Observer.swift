@@ -23,8 +23,11 @@ final class Observer: Sendable {
     private let began = ContinuousClock.now
     private let lastConfig = Mutex<HeldMap?>(nil)
     private let silent = Mutex<Set<String>>([])
+    private let listHosts: DashboardOptions.HostLister?
+    private let gateways: Mutex<[String]> = Mutex([])
 
-    init(_ controllers: [String], security: ClientSecurity) {
+    init(_ controllers: [String], security: ClientSecurity, listHosts: DashboardOptions.HostLister?) {
+        self.listHosts = listHosts
         self.controllers = controllers
         controller = ControllerClient(endpoints: controllers, deadline: Self.patience, security: security)
         status = StatusClient(timeout: Self.patience, security: security)
@@ -46,6 +49,7 @@ final class Observer: Sendable {
         let before = targets(lastConfig.withLock { $0 })
         async let seen = ask(before)
         async let members = askControllers()
+        async let hosts = askGateways()
         let result: Observation.ConfigResult
         switch await answer {
         case .success(let config):
@@ -61,9 +65,22 @@ final class Observer: Sendable {
         silent.withLock {
             $0 = Set(nodes.filter { if case .failed = $0.result { true } else { false } }.map(\.address))
         }
-        status.keepOnly(now.map(\.address) + known.withLock { $0 })
-        return Observation(
+        let observedHosts = await hosts
+        status.keepOnly(now.map(\.address) + known.withLock { $0 } + observedHosts.map(\.address))
+        var observation = Observation(
             at: UInt64(max(0, Date().timeIntervalSince1970 * 1000)), config: result, nodes: nodes)
+        observation.gateways = observedHosts
+        return observation
+    }
+
+    /// Polls the known hosts while it lists them again, so that a controller outage does not hide them.
+    private func askGateways() async -> [NodeObservation] {
+        let before = gateways.withLock { $0 }
+        async let seen = ask(before.map { Target(gid: .controller, place: 0, address: $0) })
+        guard let listed = try? await listHosts?(controller)?.addresses else { return await seen }
+        gateways.withLock { $0 = listed }
+        let added = Set(listed).subtracting(before).map { Target(gid: .controller, place: 0, address: $0) }
+        return await seen + ask(added)
     }
 
     /// A managed host's address stands for all members of its controller.

@@ -64,7 +64,7 @@ package final class Gateway: Sendable {
             endpoint, tls: options.tls, access: state.access,
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
-                GatewayService(state: state, locator: locator),
+                GatewayService(state: state, locator: locator, meters: meters),
                 RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
             isReady: { await state.readinessProblems(replicas).isEmpty })

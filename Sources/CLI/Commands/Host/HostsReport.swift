@@ -1,9 +1,10 @@
 import Client
+import FlotillaDashboard
 import FlotillaHost
 import FlotillaPlacement
 
 /// The body of the dashboard's `/api/hosts`.
-struct HostsReport: Encodable, Sendable {
+struct HostsReport: Encodable, HostList {
     struct Backup: Encodable {
         let summary: String
         let problem: String?
@@ -13,7 +14,9 @@ struct HostsReport: Encodable, Sendable {
     let overview: HostOverview
     let backup: Backup?
 
-    static func fetch(from controller: ControllerClient) async throws -> (any Encodable & Sendable)? {
+    var addresses: [String] { overview.hosts.filter { $0.status != .dead }.map(\.address) }
+
+    static func fetch(from controller: ControllerClient) async throws -> (any HostList)? {
         try await controller.hosts().map {
             HostsReport(overview: $0.overview, backup: $0.registry.backup.map(Backup.init))
         }

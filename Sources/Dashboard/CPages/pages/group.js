@@ -37,9 +37,10 @@ const columns = [
   } },
 ];
 
-const commandColumns = [
+/** `server` names the column of the process that serves the command. */
+export const commandColumns = (server) => [
   { id: "name", label: "Redis command", header: true, value: (row) => row.name, text: (row) => row.name.toUpperCase() },
-  { id: "node", label: "Node", numeric: true, value: (row) => row.node, text: (row) => row.node },
+  { id: "node", label: server, numeric: server === "Node", value: (row) => row.node, text: (row) => row.node },
   { id: "rate", label: "Rate", numeric: true, value: (row) => row.perSecond, text: (row) => rate(row.perSecond) },
   { id: "p50", label: "p50", numeric: true, value: (row) => row.p50Ms, text: (row) => ms(row.p50Ms) },
   { id: "p99", label: "p99", numeric: true, value: (row) => row.p99Ms, text: (row) => ms(row.p99Ms) },
@@ -51,7 +52,7 @@ export class GroupDetail {
     this.table = new Table({ caption: `Nodes of ${name}`, columns, key: (node) => node.id });
     this.remarks = el("ul", { class: "remarks" });
     this.redis = el("p");
-    this.commands = new Table({ caption: `Redis commands of ${name}`, columns: commandColumns, key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
+    this.commands = new Table({ caption: `Redis commands of ${name}`, columns: commandColumns("Node"), key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
     this.shards = el("p", { class: "muted" }, el("span"), " ", el("a", { text: "Show them" }));
     this.head = el("tr");
     this.body = el("tbody");

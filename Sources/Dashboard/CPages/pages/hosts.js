@@ -2,7 +2,8 @@
 
 import { get } from "./api.js";
 import { attr, el, keyed, show, text } from "./dom.js";
-import { duration, plural } from "./format.js";
+import { duration, plural, rate } from "./format.js";
+import { commandColumns } from "./group.js";
 import { Table } from "./table.js";
 
 const statusMarks = { up: "ok-text", down: "error-text", dead: "error-text" };
@@ -37,13 +38,18 @@ export class Hosts {
       column("engine", "Engine", (row) => row.engine),
       column("problem", "Problem", (row) => row.problem, { mark: (row) => (row.problem ? "error-text" : null) }),
     ] });
+    this.clients = el("p");
+    this.commands = new Table({ caption: "Redis commands", columns: commandColumns("Host"),
+      key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
     const section = (title, body) => el("section", {}, el("h3", { text: title }), body);
     this.details = el("div", { hidden: true }, el("section", {}, this.hosts.element), section("Placement", this.activities),
-      section("Backups", this.backup), section("Replicas", this.replicas.element));
+      section("Backups", this.backup), section("Replicas", this.replicas.element),
+      section("Redis clients", el("div", {}, this.clients, this.commands.element)));
     this.element = el("div", {}, el("h2", { text: "Hosts" }), this.error, this.summary, this.details);
   }
 
-  async update({ status }) {
+  async update({ status, topology }) {
+    this.#drawRedis(Object.entries(topology.redisByHost ?? {}));
     if (this.#loading || this.#sequence === status.sequence) return;
     this.#loading = true;
     this.#sequence = status.sequence;
@@ -56,6 +62,15 @@ export class Hosts {
     } finally {
       this.#loading = false;
     }
+  }
+
+  #drawRedis(hosts) {
+    const sum = (name) => hosts.reduce((total, [, redis]) => total + redis[name], 0);
+    text(this.clients, `${plural(sum("connections"), "connection")} on ${plural(hosts.length, "reporting host")}, `
+      + `commands ${rate(sum("commandsPerSecond"))}, slow ${rate(sum("slowPerSecond"))}.`);
+    const commands = hosts.flatMap(([node, redis]) => redis.commands.map((command) => ({ node, ...command })));
+    show(this.commands.element, commands.length > 0);
+    this.commands.update(commands);
   }
 
   #draw({ managed, overview, backup }) {

@@ -9,6 +9,8 @@ extension Answer {
         public var shardMap: [String: GroupID]
         public var totalShards: Int
         @OrNull public var updatedAt: String?
+        /// The Redis clients of each managed host that responds, by its address. Absent without managed hosts.
+        public var redisByHost: [String: NodeRedis]?
     }
 
     /// The controller.

@@ -13,6 +13,8 @@ public struct Observation: Sendable, Equatable {
     public var config: ConfigResult
     /// The controller's nodes (gid 0) and those of all groups. What is in no group of the config is ignored.
     public var nodes: [NodeObservation]
+    /// The stable addresses of managed hosts.
+    package var gateways: [NodeObservation] = []
 
     public init(at: UInt64, config: ConfigResult, nodes: [NodeObservation]) {
         self.at = at

@@ -21,6 +21,7 @@ struct GatewayService: RegistrableRPCService {
 
     let state: GatewayState
     let locator: ControllerLocator
+    let meters: RedisMeters
 
     func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
         for method in Self.redirected {
@@ -40,6 +41,7 @@ struct GatewayService: RegistrableRPCService {
     private func status(_ request: Flotilla_V1_NodeStatusRequest) async throws -> Flotilla_V1_NodeStatus {
         var status = state.status
         status.leaderAddress = await locator.leader() ?? ""
+        if !request.brief { status.redis = meters.report }
         var response = status.wire
         response.members = (state.cluster?.controllers ?? []).map { address in .with { $0.address = address } }
         if request.checkRestart {
