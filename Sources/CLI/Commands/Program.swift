@@ -58,7 +58,8 @@ package enum Program {
             let node = (command as? GroupVerb.Serve)?.serve ?? (command as? ControllerVerb.Serve)?.serve
             let cores = (command is StartCommand ? 1 : node?.nodesPerHost).map(ServeOptions.cores)
             FlotillaClient.prepareProcess(
-                eventLoops: node?.sizing.eventLoops, default: cores.map(ServeOptions.defaultEventLoops))
+                eventLoops: node?.sizing.eventLoops ?? (command as? StartCommand)?.tuning.eventLoops,
+                default: cores.map(ServeOptions.defaultEventLoops))
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

@@ -16,7 +16,8 @@ struct ClusterInitializer: Sendable {
         let keepsBackupReplicas = request.from != nil && request.replicas == nil
         var survey = InitSurvey(
             on: own, creating: HostRegistry(id: request.id, settings: settings),
-            hostsMin: keepsBackupReplicas ? 1 : settings.replicas)
+            hostsMin: keepsBackupReplicas ? 1 : settings.replicas,
+            uptimeMin: TimerOverride.initWait.milliseconds ?? InitSurvey.rejoinTime)
         while true {
             switch try survey.next() {
             case .identify(let address):

@@ -43,14 +43,15 @@ package struct InitSurvey: Sendable {
     private let own: HostIdentity
     private let empty: HostRegistry
     private let hostsMin: Int
+    private let uptimeMin: UInt64
     /// By the called address. A host may have several.
     private var responses: [String: HostIdentity] = [:]
     private var failures: [String: String] = [:]
     private var waits: Int = 0
 
     /// - Parameter empty: has the new cluster's ID and settings.
-    package init(on own: HostIdentity, creating empty: HostRegistry, hostsMin: Int) {
-        (self.own, self.empty, self.hostsMin) = (own, empty, hostsMin)
+    package init(on own: HostIdentity, creating empty: HostRegistry, hostsMin: Int, uptimeMin: UInt64 = rejoinTime) {
+        (self.own, self.empty, self.hostsMin, self.uptimeMin) = (own, empty, hostsMin, uptimeMin)
     }
 
     package static func alreadyInitialized(_ address: String) -> KvError {
@@ -77,14 +78,14 @@ package struct InitSurvey: Sendable {
             throw KvError(.unavailable, "init needs the host \(address): \(reason); start it, or correct --join")
         }
         let youngest = hosts.min { $0.uptimeMilliseconds < $1.uptimeMilliseconds } ?? own
-        guard youngest.uptimeMilliseconds < Self.rejoinTime else {
+        guard youngest.uptimeMilliseconds < uptimeMin else {
             return .create(try admit(hosts), arbiter: arbiter(among: hosts))
         }
         guard waits < Self.waitsMax else {
             throw KvError(.unavailable, "the host \(youngest.address) has only just started; repeat the command")
         }
         (responses, failures, waits) = ([:], [:], waits + 1)
-        return .wait(milliseconds: Self.rejoinTime - youngest.uptimeMilliseconds)
+        return .wait(milliseconds: uptimeMin - youngest.uptimeMilliseconds)
     }
 
     private func admit(_ hosts: [HostIdentity]) throws(KvError) -> HostRegistry {

@@ -138,8 +138,8 @@ struct LiveBackup: Sendable {
 
 /// A hold on moves, prolonged in the background for as long as this lives.
 final class HeldMoves: Sendable {
-    private static let lasts: Duration = .seconds(60)
-    private static let prolongEvery: Duration = .seconds(15)
+    private static let lasts: Duration = .milliseconds(TimerOverride.backupHold.milliseconds ?? 60_000)
+    private static let prolongEvery: Duration = lasts / 4
 
     private let client: ControllerClient
     private let id: [UInt8]

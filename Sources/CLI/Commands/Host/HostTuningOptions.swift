@@ -10,6 +10,8 @@ struct HostTuningOptions: ParsableArguments {
     var memoryBudget: Int?
     @Option(help: ArgumentHelp("Override an engine setting; repeatable. Needs --engine.", valueName: "name=value"))
     var engineOption: [String] = []
+    @Option(help: "Threads that serve connections in each of the host's processes, 1 to 16 (default: by core count).")
+    var eventLoops: Int?
     @Option(help: "Rate limit for each replica's shard and snapshot transfers in MiB/s (default: unlimited).")
     var moveRate: Int?
     @Option(help: "Seconds between background consistency checks; 0 turns them off.")
@@ -33,7 +35,7 @@ struct HostTuningOptions: ParsableArguments {
 
     var nodeFlags: [String] {
         Self.flags([
-            "move-rate": moveRate,
+            "move-rate": moveRate, "event-loops": eventLoops,
             "log-level": logLevel, "log-format": logFormat.rawValue,
         ])
     }
