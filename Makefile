@@ -4,13 +4,13 @@
 #   make builddashboard  the same, by the name that eRaft has for it
 #   make install    copies the built programs to PREFIX (/usr/local), below DESTDIR if set
 #   make package    a .deb and a tarball, into output/
-#   make test       installs what is missing, runs every test and scripts/accept
+#   make test       installs what is missing, and runs scripts/test
 #   make demo       a cluster on this machine, with a short tour
 #   make bench      measures one group on each engine (five minutes)
 #   make sim        200 seeds of the simulator
 #   make protos     regenerates Sources/Network/Wire/Generated
 #   make format     formats the sources
-#   make clean      removes build output (not data/)
+#   make clean      removes build output and the build cache (not data/)
 
 .PHONY: help build builddashboard install package test demo bench sim protos format clean
 
@@ -51,4 +51,4 @@ format:
 	@find Sources Tests Examples Package.swift -name "*.swift" -not -path "*/Generated/*" -print0 | xargs -0 swift format --in-place
 
 clean:
-	@rm -rf .build .build-release .build-protoc output
+	@rm -rf .build .build-release .build-protoc output "$${XDG_CACHE_HOME:-$$HOME/.cache}/flotilla/build"

@@ -25,10 +25,10 @@ def run(*command: str | Path) -> None:
 
 
 def compile_sample(sample: Path, directory: str) -> Path:
-    build = Path(built("flotilla")).resolve().parent
+    build = Path(built("flotilla")).parents[1].joinpath("cache/release").resolve()
     scratch = build.parents[1]
     module_maps = [
-        *scratch.parent.glob("Sources/**/module.modulemap"),
+        *Path(ROOT).glob("Sources/**/module.modulemap"),
         *scratch.glob("checkouts/*/Sources/**/include/module.modulemap"),
         *(path for path in build.glob("*.build/module.modulemap") if not path.parent.name.endswith("-tool.build")),
     ]
