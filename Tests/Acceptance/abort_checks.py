@@ -9,7 +9,7 @@ from harness import Cluster, Writers, require, wait_for
 
 def all_at(cluster, gid):
     """Every shard is at this group, by hand, so that it stays there."""
-    for shard, owner in enumerate(cluster.query()["shards"]):
+    for shard, owner in enumerate(cluster.owners()):
         if owner != gid:
             cluster.move(shard, gid)
     cluster.wait_settled()
@@ -67,7 +67,7 @@ def a_move_to_a_group_that_is_down_can_be_aborted(engine):
         out = cluster.run("controller", "move", "0", "--abort").decode()
         require("shard 0: the move to group 101 is being aborted" in out, out)
         cluster.wait_settled(30)
-        require(cluster.query()["shards"] == [100, 100], f"{cluster.query()}")
+        require(cluster.owners() == [100, 100], f"{cluster.query()}")
         cluster.run("kv", "put", "key0", "again")
         keys["key0"] = "again"
         require(cluster.contents() == keys, "contents differ")
@@ -190,7 +190,7 @@ def a_shard_of_a_lost_group_ends_where_its_newest_copy_is(engine):
         out = cluster.run("controller", "give-up", "100", "--lose-data").decode()
         require("shards 1: lost" in out and "shards 0: lost unless their targets have them" in out, out)
         cluster.wait_settled(30)
-        require(cluster.query()["shards"] == [101, 100], f"{cluster.query()}")
+        require(cluster.owners() == [101, 100], f"{cluster.query()}")
         for node in cluster.group(100):
             node.start()
         cluster.ready()
@@ -226,7 +226,7 @@ def what_is_staged_in_full_arrives_without_its_source_after_a_restart(engine):
             node.kill()
         for node in cluster.group(101):
             node.start()
-        wait_for("the shard, without an operator", lambda: cluster.query()["shards"] == [101], 20)
+        wait_for("the shard, without an operator", lambda: cluster.owners() == [101], 20)
         require(cluster.contents() == keys, "contents differ")
         out = cluster.run("controller", "give-up", "100", "--lose-data").decode()
         require("lost" not in out and cluster.query()["moves"] == [], out)
@@ -246,13 +246,13 @@ def a_frozen_shard_waits_for_no_other_shards_copy(engine):
             cluster.move(shard, 101)
         for node in cluster.group(101):
             node.start({"FLOTILLA_FAILPOINTS": "before-fetch=60000"})
-        wait_for("the frozen shard", lambda: cluster.query()["shards"] == [100, 100, 100, 100, 101], 20)
+        wait_for("the frozen shard", lambda: cluster.owners() == [100, 100, 100, 100, 101], 20)
 
 
 @check(["rocksdb"])
 def a_target_that_is_there_is_not_overruled_by_force(engine):
     with Cluster(engine, shards=2).up({"FLOTILLA_FAILPOINTS": "before-collect=60000"}) as cluster:
-        require(cluster.query()["shards"] == [100, 101], f"{cluster.query()}")
+        require(cluster.owners() == [100, 101], f"{cluster.query()}")
         keys = {f"key{number}": f"value{number}" for number in range(50)}
         cluster.put_many(list(keys.items()))
         cluster.move(1, 100)
@@ -270,7 +270,7 @@ def a_group_that_is_never_founded_anew_can_be_removed(engine):
         keys = {f"key{number}": f"value{number}" for number in range(50)}
         cluster.put_many(list(keys.items()))
         lose(cluster, 101)
-        lost = [str(shard) for shard, gid in enumerate(cluster.query()["shards"]) if gid == 101]
+        lost = [str(shard) for shard, gid in enumerate(cluster.owners()) if gid == 101]
         cluster.run("controller", "leave", "101")
         out = cluster.run("controller", "give-up", "101", "--lose-data").decode()
         require(f"shards {', '.join(lost)}: lost" in out, out)

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import redis
 
-from auth_cluster import PASSWORD, AuthCluster, Redis, basic
+from auth_cluster import PASSWORD, AuthCluster, Redis, SecureHosts, basic
 from browser_checks import pages
 from checks import check
-from harness import Cluster, Writers, require, wait_for
+from harness import Writers, require, wait_for
+from managed_cluster import one_host
 from restore_checks import restore
 from rpc import kv_pb2
 
@@ -27,11 +28,11 @@ def require_replies(replies, *expected):
 
 @check(["rocksdb"], waits=True)
 def auth_passwords_revocation_and_audit(engine):
-    cluster = AuthCluster(engine, resp=["--resp-proxy"])
+    cluster = SecureHosts(engine, mode="proxy")
     Path(cluster.path, "shared").write_text("shared-secret\n")
-    cluster.resp_options += ["--resp-password-file", f"{cluster.path}/shared"]
+    cluster.node_options += ["--resp-password-file", f"{cluster.path}/shared"]
     with cluster.up():
-        controller, node = cluster.nodes
+        node = cluster.host
         cluster.refuses("needs an admin", "auth", "enable")
         cluster.add_user("kim", "--read-write", "a/", password=PASSWORD)
         cluster.add_user("default", "--read", "a/")
@@ -139,14 +140,13 @@ def auth_passwords_revocation_and_audit(engine):
         ]
         require(any("too many failed logins" in guess.details() for guess in guesses), "guesses are not limited")
 
-        text = str(Redis(cluster, "admin")("SLOWLOG", "GET", -1)) + controller.log_text() + node.log_text()
-        for stopped in cluster.nodes:
-            stopped.kill()
-            text += cluster.run("snapshot", "log", stopped.directory).decode()
+        text = str(Redis(cluster, "admin")("SLOWLOG", "GET", -1)) + node.log_text()
+        for stopped in node.stop():
+            text += cluster.run("snapshot", "log", stopped).decode()
         for line in [
             'event=admin user="admin" address=127.0.0.1 action="Auth/Change" request="auth enable" result="ok"',
             'event=admin user="(node)"',
-            'action="Controller/Join"',
+            'action="Hosts/Initialize"',
             'action="acl|list"',
             'event=denied user="kim"',
             'event=login-failed user="kim"',
@@ -242,7 +242,7 @@ def auth_covers_new_groups_and_restored_backups(engine):
 
 @check(["rocksdb"])
 def auth_is_enabled_under_load_and_survives_a_migration(engine):
-    with AuthCluster(engine, groups=(100, 101), shards=2) as cluster:
+    with SecureHosts(engine, 2, replicas=1, shards=2) as cluster:
         cluster.up()
         cluster.add_user("kim", "--read-write", "writer", password=PASSWORD)
         admin = dict(cluster.client_environment)
@@ -259,7 +259,7 @@ def auth_is_enabled_under_load_and_survives_a_migration(engine):
             for shard in (0, 1):
                 cluster.move(shard, 101)
             cluster.wait_settled()
-            cluster.group(101)[0].kill()
+            cluster.group(101)[0].crash()
             cluster.start()
             wait_for_writes()
         writers.verify()
@@ -267,92 +267,89 @@ def auth_is_enabled_under_load_and_survives_a_migration(engine):
 
 @check(["rocksdb"])
 def auth_needs_tls(engine):
-    with Cluster(engine, groups=(), controllers=1) as cluster:
-        cluster.start()
+    with one_host(engine).up() as cluster:
         code, _, error = cluster.cli("user", "add", "admin", "--no-password")
         require(code == 1 and "need TLS" in error, error)
 
 
 @check(["rocksdb"])
 def auth_dashboard_acts_as_the_logged_in_user(engine):
-    with AuthCluster(engine, resp=True).up() as cluster:
+    with SecureHosts(engine, shards=1, mode="proxy", flags=["--allow-actions"]).up() as cluster:
         cluster.put_many([("a/1", "visible"), ("hidden", "x")])
         for name, *permissions in [("kim", "--monitor", "--read", "a/"), ("app", "--read", "a/"), ("root", "--admin")]:
             cluster.add_user(name, *permissions, password=PASSWORD)
         cluster.enable()
-        with cluster.dashboard() as port:
+        port = cluster.host.http_port
 
-            def get(user, path, body=None):
-                return cluster.https("anonymous", port, path, user and basic(user), body)
+        def get(user, path, body=None):
+            return cluster.https("anonymous", port, path, user and basic(user), body)
 
-            def is_hot():
-                Redis(cluster, "admin").pipeline(*[("GET", "hidden")] * 500)
-                return b"hidden" in get("root", "/api/metrics").read()
+        def is_hot():
+            Redis(cluster, "admin").pipeline(*[("GET", "hidden")] * 500)
+            return b"hidden" in get("root", "/api/metrics").read()
 
-            wait_for("a hot key", is_hot)
-            stream = get("kim", "/api/stream")
-            seen = [
-                get("kim", "/api/metrics").read(),
-                get("kim", "/api/dashboard").read(),
-                stream.readline() + stream.readline(),
-            ]
-            require(all(b"hotKeys" in body and b"hidden" not in body for body in seen), "a hot key is visible")
+        wait_for("a hot key", is_hot)
+        stream = get("kim", "/api/stream")
+        seen = [
+            get("kim", "/api/metrics").read(),
+            get("kim", "/api/dashboard").read(),
+            stream.readline() + stream.readline(),
+        ]
+        require(all(b"hotKeys" in body and b"hidden" not in body for body in seen), "a hot key is visible")
 
-            views = "dashboard topology metrics moves events history stream shards/0/content".split()
-            views.append("plan?join=7=127.0.0.1:1")
-            for path, body, expected in [
-                ("/healthz", None, [200] * 5),
-                ("/", None, [401, 401, 403, 200, 200]),
-                *[(f"/api/{view}", None, [401, 401, 403, 200, 200]) for view in views],
-                *[(f"/api/keys/{read}", None, [401, 401, 200, 200, 200]) for read in ("get?key=a/1", "scan?prefix=a/")],
-                *[(f"/api/keys/{read}", None, [401, 401, 403, 403, 200]) for read in ("get?key=hidden", "scan")],
-                ("/api/keys/scan?pattern=a/*&type=string", None, [401, 401, 200, 200, 200]),
-                ("/api/keys/scan?pattern=*", None, [401, 401, 403, 403, 200]),
-                ("/api/keys/items?key=hidden", None, [401, 401, 403, 403, 404]),
-                ("/api/session", None, [401, 401, 200, 200, 200]),
-                ("/api/actions/move", '{"shardId": 0, "groupId": 100}', [401, 401, 403, 403, 202]),
-            ]:
-                statuses = [get(user, path, body).status for user in (None, "nobody", "app", "kim", "root")]
-                require(statuses == expected, f"{path}: {statuses}")
-            require(
-                'user="root" address=127.0.0.1 action="Controller/Move"' in cluster.nodes[0].log_text(),
-                "the move's user",
-            )
+        views = "dashboard topology metrics moves events history stream shards/0/content".split()
+        views.append("plan?join=7=127.0.0.1:1")
+        for path, body, expected in [
+            ("/healthz", None, [200] * 5),
+            ("/", None, [401, 401, 403, 200, 200]),
+            *[(f"/api/{view}", None, [401, 401, 403, 200, 200]) for view in views],
+            *[(f"/api/keys/{read}", None, [401, 401, 200, 200, 200]) for read in ("get?key=a/1", "scan?prefix=a/")],
+            *[(f"/api/keys/{read}", None, [401, 401, 403, 403, 200]) for read in ("get?key=hidden", "scan")],
+            ("/api/keys/scan?pattern=a/*&type=string", None, [401, 401, 200, 200, 200]),
+            ("/api/keys/scan?pattern=*", None, [401, 401, 403, 403, 200]),
+            ("/api/keys/items?key=hidden", None, [401, 401, 403, 403, 404]),
+            ("/api/session", None, [401, 401, 200, 200, 200]),
+            ("/api/actions/move", '{"shardId": 0, "groupId": 100}', [401, 401, 403, 403, 202]),
+        ]:
+            statuses = [get(user, path, body).status for user in (None, "nobody", "app", "kim", "root")]
+            require(statuses == expected, f"{path}: {statuses}")
+        require(
+            'user="root" address=127.0.0.1 action="Controller/Move"' in cluster.host.log_text(),
+            "the move's user",
+        )
 
-            cluster.run("role", "revoke", "kim-role", "--monitor")
-            wait_for("the stream to end", lambda: not [stream.readline() for _ in range(30)][-1], 20)
+        cluster.run("role", "revoke", "kim-role", "--monitor")
+        wait_for("the stream to end", lambda: not [stream.readline() for _ in range(30)][-1], 20)
 
 
 @check(["lmdb"], slow="it runs in a browser")
 def auth_browser_logs_in_once(engine):
-    with AuthCluster(engine).up() as cluster:
+    with SecureHosts(engine).up() as cluster:
         cluster.run("kv", "put", "a/1", "visible")
         cluster.add_user("kim", "--monitor", "--read", "a/", password=PASSWORD)
         cluster.enable()
-        with cluster.dashboard() as port:
-            cdp, page = pages()
-            with cdp.Browser() as browser:
-                browser.call("Security.setIgnoreCertificateErrors", ignore=True)
-                browser.log_in("kim", PASSWORD)
-                page.open_page(browser, f"https://127.0.0.1:{port}/", "keys?prefix=a/")
-                browser.evaluate("document.getElementById('prefix').form.requestSubmit()")
-                page.has(browser, "#panel", "visible", 30)
-                require(browser.login_prompts == 1, f"{browser.login_prompts} login prompts")
+        port = cluster.host.http_port
+        cdp, page = pages()
+        with cdp.Browser() as browser:
+            browser.call("Security.setIgnoreCertificateErrors", ignore=True)
+            browser.log_in("kim", PASSWORD)
+            page.open_page(browser, f"https://127.0.0.1:{port}/", "keys?prefix=a/")
+            browser.evaluate("document.getElementById('prefix').form.requestSubmit()")
+            page.has(browser, "#panel", "visible", 30)
+            require(browser.login_prompts == 1, f"{browser.login_prompts} login prompts")
 
 
 @check(["lmdb"])
 def auth_passwords_are_restricted_and_revoked_before_auth_enable(engine):
-    cluster = AuthCluster(engine, replicas=2, resp=["--resp-proxy"])
+    cluster = SecureHosts(engine, mode="proxy")
     Path(cluster.path, "shared").write_text("shared-secret\n")
-    cluster.resp_options += ["--resp-password-file", f"{cluster.path}/shared"]
+    cluster.node_options += ["--resp-password-file", f"{cluster.path}/shared"]
     with cluster.up():
         cluster.add_user("kim", "--read", "", "--write", "{a}own", password=PASSWORD)
-        # One of the nodes forwards.
-        for node in cluster.group(100):
-            kim = Redis(cluster, "anonymous", node)
-            require_replies(kim.pipeline(("AUTH", "kim", PASSWORD), ("SET", "a", 1)), b"OK", "NOPERM")
-            kim("EVAL", "redis.call('SET', 'a', 1)", 1, "{a}own")
-            require_replies(kim.pipeline(("GET", "a"), ("SET", "{a}own", 1)), None, b"OK")
+        kim = Redis(cluster, "anonymous")
+        require_replies(kim.pipeline(("AUTH", "kim", PASSWORD), ("SET", "a", 1)), b"OK", "NOPERM")
+        kim("EVAL", "redis.call('SET', 'a', 1)", 1, "{a}own")
+        require_replies(kim.pipeline(("GET", "a"), ("SET", "{a}own", 1)), None, b"OK")
         cluster.refuses("needs the admin permission", "user", "grant", "kim", "admin", env=KIM)
 
         cluster.add_user("default", "--read-write", "")

@@ -6,12 +6,14 @@ import socket
 import ssl
 import subprocess
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 
 import grpc
 import redis
 
 from harness import PROGRAM, Cluster, require
+from managed_cluster import ManagedCluster
 from public_interface import MonitoredNode
 from rpc import kv_pb2
 
@@ -56,15 +58,16 @@ class Redis:
             return str(error)
 
 
-class AuthCluster(Cluster):
+class AuthClients:
     """An identity is "anonymous", "node", or the user that a client certificate names."""
 
-    def __init__(self, engine, **options):
-        super().__init__(
-            engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options}
-        )
-        self.nodes = [MonitoredNode(node) for node in self.nodes]
-        self.ca, self.channels = f"{self.certs}/ca.crt", {}
+    @property
+    def ca(self):
+        return f"{self.certs}/ca.crt"
+
+    @cached_property
+    def channels(self):
+        return {}
 
     def enable(self):
         self.run("user", "add", "admin", "--role", "admin", "--no-password")
@@ -130,6 +133,21 @@ class AuthCluster(Cluster):
         connection = http.client.HTTPSConnection("127.0.0.1", port, context=self.context(identity), timeout=30)
         connection.request("POST" if body else "GET", path, body, headers)
         return connection.getresponse()
+
+
+class SecureHosts(AuthClients, ManagedCluster):
+    def __init__(self, engine, hosts=1, **options):
+        super().__init__(engine, hosts, secure=True, **options)
+
+
+class AuthCluster(AuthClients, Cluster):
+    """Hand-run nodes."""
+
+    def __init__(self, engine, **options):
+        super().__init__(
+            engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options}
+        )
+        self.nodes = [MonitoredNode(node) for node in self.nodes]
 
     @contextmanager
     def dashboard(self):

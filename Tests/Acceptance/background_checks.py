@@ -12,9 +12,10 @@ from pathlib import Path
 
 import redis
 
-from auth_cluster import PASSWORD, AuthCluster
+from auth_cluster import PASSWORD, SecureHosts
 from checks import check
 from harness import PROGRAM, Cluster, built, free_ports, own_mounts, require, wait_for
+from managed_cluster import one_host
 
 
 def start_with_full_pipe(node):
@@ -34,11 +35,11 @@ def start_with_full_pipe(node):
 
 @check(["lmdb"])
 def full_log_pipe_blocks_neither_logins_nor_shutdown(engine):
-    with AuthCluster(engine, resp=["--resp-proxy"]).up() as cluster:
-        node = cluster.nodes[1]
+    with SecureHosts(engine).up() as cluster:
+        node = cluster.host
         cluster.add_user("kim", "--read-write", "a/", password=PASSWORD)
         cluster.enable()
-        node.kill()
+        node.stop()
         with start_with_full_pipe(node):
             cluster.ready()
             login = {"port": node.resp_port, "ssl": True, "ssl_ca_certs": cluster.ca, "socket_timeout": 30}
@@ -98,23 +99,21 @@ def migration_completes_after_a_copy_of_a_large_list(engine):
         wait_for("the last round", lambda: "held at before-freeze" in cluster.group(101)[0].log_text())
         require(client.copy("list", "copy"), "COPY failed")
         cluster.wait_settled()
-        require(cluster.query()["shards"] == [101], "the migration was rejected")
+        require(cluster.owners() == [101], "the migration was rejected")
         require(client.llen("copy") == 4200 and client.lrange("copy", -100, -1) == elements, "the copy differs")
 
 
 @check(["rocksdb"])
 def standalone_info_reads_a_bounded_part_of_large_values(engine):
-    cluster = Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1, resp=["--resp-standalone"])
-    cluster.group_options = ["--cache-size=32"]
-    with cluster.up():
-        node = cluster.group(100)[0]
+    with one_host(engine, shards=1, flags=["--cache-size=32"]).up() as cluster:
+        node = cluster.host
         client, value = redis.Redis(port=node.resp_port), random.Random(1).randbytes(50_000)
         for batch in range(150):
             client.mset({f"key{batch}:{number}": value for number in range(20)})
         cluster.run("group", "compact")
 
         def bytes_read():
-            return int(Path(f"/proc/{node.process.pid}/io").read_text().split()[1])
+            return int(Path(f"/proc/{node.replica(100).pid}/io").read_text().split()[1])
 
         def measure():
             before = bytes_read()

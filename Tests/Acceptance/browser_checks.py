@@ -8,8 +8,9 @@ import sys
 
 from auth_cluster import PASSWORD, AuthCluster, Redis, basic
 from checks import check
-from dashboard_checks import Dashboard
+from dashboard_checks import Dashboard, HostDashboard
 from harness import ROOT, Cluster, Failure, require, wait_for
+from managed_cluster import one_host
 from rpc import Session, append_at_leader
 
 BROWSER = os.path.join(ROOT, "Tests", "Browser")
@@ -99,7 +100,7 @@ def a_browser_sees_a_leader_die_and_another_take_over(engine):
 def a_browser_moves_a_shard_by_clicking(engine):
     with Cluster(engine, shards=8).up() as cluster:
         cluster.put_many([(f"key{number}", "x" * 100) for number in range(400)])
-        source = cluster.query()["shards"][3]
+        source = cluster.owners()[3]
         target = 201 - source
         with Dashboard(cluster.endpoints, "--allow-actions") as dashboard:
             dashboard.wait("every node to be well", lambda state: state["metrics"]["healthyNodes"] == 9)
@@ -112,7 +113,7 @@ def a_browser_moves_a_shard_by_clicking(engine):
                 page.browser.click("dialog button.primary")
                 page.has("dialog", "The move has begun with config")
                 page.browser.press("Escape")
-                wait_for("the shard to arrive", lambda: cluster.query()["shards"][3] == target and cluster.settled(), 60)
+                wait_for("the shard to arrive", lambda: cluster.owners()[3] == target and cluster.settled(), 60)
                 page.open("moves")
                 page.has("#panel", "done")
         require(len(cluster.contents()) == 400, "keys were lost")
@@ -121,10 +122,10 @@ def a_browser_moves_a_shard_by_clicking(engine):
 @check(["rocksdb"], slow="it runs in a browser")
 def a_browser_shows_keys_and_never_runs_them(engine):
     hostile = b"<script>alert(1)</script>"
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
+    with one_host(engine, shards=4).up() as cluster:
         for key, value in [(hostile, b"<img src=x onerror=alert(1)>"), (b"<b>bold", b"\xff\x00\x01binary"), (b"\xff\xfe", b"v")]:
             append_at_leader(cluster, 100, key, value, Session(), 1)
-        with Dashboard(cluster.endpoints) as dashboard:
+        with HostDashboard(cluster.host) as dashboard:
             dashboard.wait("the map", lambda state: len(state["shards"]) == 4)
             with Page(dashboard) as page:
                 page.open("keys")

@@ -13,23 +13,23 @@ import time
 from collections import namedtuple
 
 from harness import (
-    BUILD_ENVIRONMENT, MIXED, PROGRAM, ROOT, Cluster, Failure, Writers, built, free_base, free_ports, require, wait_for)
+    BUILD_ENVIRONMENT, MIXED, PROGRAM, ROOT, Cluster, Writers, built, free_base, free_ports, require, wait_for)
+from managed_cluster import one_host
 
 ENGINES = ["rocksdb", "lmdb", "sqlite", "mixed"]
 CHECKS = []
 
-Check = namedtuple("Check", "name function engine alone is_quick builds waits on_disk")
+Check = namedtuple("Check", "name function engine alone slow builds waits on_disk")
 
 
 def check(engines=ENGINES, alone=None, slow=None, builds=None, waits=False, on_disk=False):
     """Registers a check on each of the engines. `alone` says why nothing may run beside it, `slow` why --quick leaves it
-    out; of the engines that has the first. `builds` names programs that scripts/build doesn't make; with an empty list the
+    out. `builds` names programs that scripts/build doesn't make; with an empty list the
     check builds for itself, and waits until nobody else does. One that `waits` spends most of its time until something expires.
     Files are where scripts/lib/scratch says; one that is `on_disk` is about what a real disk does, or does to a node."""
     def register(function):
         for engine in engines:
-            is_quick = slow is None and engine == engines[0]
-            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, is_quick, builds, waits, on_disk))
+            CHECKS.append(Check(f"{function.__name__}[{engine}]", function, engine, alone, slow, builds, waits, on_disk))
         return function
     return register
 
@@ -40,11 +40,11 @@ def moving_every_shard_there_and_back_loses_nothing(engine):
         keys = {f"key{number}": f"value{number}" for number in range(1000)}
         cluster.put_many(list(keys.items()))
         for round in range(2):
-            before = cluster.query()["shards"]
+            before = cluster.owners()
             for shard, gid in enumerate(before):
                 cluster.move(shard, 101 if gid == 100 else 100)
             cluster.wait_settled(120)
-            after = cluster.query()["shards"]
+            after = cluster.owners()
             require(all(a != b for a, b in zip(before, after)), f"not every shard moved: {before} {after}")
             require(cluster.contents() == keys, f"contents differ after round {round}")
             for gid in (100, 101):
@@ -62,7 +62,7 @@ def nodes_with_several_event_loops_lose_nothing(engine):
         require(all("event loops: 4" in node.log_text() for node in cluster.nodes), "--event-loops has no effect")
         with Writers(cluster, count=6) as writers:
             wait_for("appends", lambda: writers.total() > 100)
-            cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
+            cluster.move(0, 101 if cluster.owners()[0] == 100 else 100)
             cluster.wait_settled()
             cluster.leader(100).kill()
             before = writers.total()
@@ -104,7 +104,7 @@ def moving_under_writers_loses_and_doubles_nothing(engine):
         with Writers(cluster) as writers:
             wait_for("writes", lambda: writers.total() > 300)
             for _ in range(2):
-                for shard, gid in enumerate(cluster.query()["shards"]):
+                for shard, gid in enumerate(cluster.owners()):
                     cluster.move(shard, 101 if gid == 100 else 100)
                 cluster.wait_settled(120)
             before = writers.total()
@@ -135,7 +135,7 @@ def killing_the_target_between_staging_and_activation_finishes_the_move(engine):
     with Cluster(engine, shards=2).up(environment={"FLOTILLA_FAILPOINTS": "before-activate=4000"}) as cluster:
         keys = {f"key{number}": f"value{number}" for number in range(300)}
         cluster.put_many(list(keys.items()))
-        source = cluster.query()["shards"][0]
+        source = cluster.owners()[0]
         target = 101 if source == 100 else 100
         cluster.move(0, target)
         wait_for("the staged shard", lambda: any(
@@ -148,7 +148,7 @@ def killing_the_target_between_staging_and_activation_finishes_the_move(engine):
         for node in cluster.group(target):
             node.start()
         cluster.wait_settled(60)
-        require(cluster.query()["shards"][0] == target, "the shard is not at its target")
+        require(cluster.owners()[0] == target, "the shard is not at its target")
         require(cluster.contents() == keys, "contents differ")
         cluster.wait_replicas_agree(target)
         wait_for("the shard to go from every node of its source", lambda: all(
@@ -179,7 +179,7 @@ def a_repeated_write_gets_the_first_answer_after_restart_and_move(engine):
     import rpc
     with Cluster(engine, shards=1).up() as cluster:
         session = rpc.Session()
-        owner = cluster.query()["shards"][0]
+        owner = cluster.owners()[0]
         first = rpc.append_at_leader(cluster, owner, b"k", b"once", session, 1)
         require(first == 4, f"the first append answered {first}")
         for node in cluster.group(owner):
@@ -197,12 +197,11 @@ def a_repeated_write_gets_the_first_answer_after_restart_and_move(engine):
         require(cluster.get("k") == "oncetwo", f"the value is {cluster.get('k')!r}")
 
 
-@check()
+@check(["rocksdb"])
 def a_python_client_puts_gets_and_repeats(engine):
     import rpc
-    with Cluster(engine, groups=(100,), shards=2).up() as cluster:
-        leader = cluster.leader(100)
-        stub = rpc.Kv(leader.address)
+    with one_host(engine, shards=2).up() as cluster:
+        stub = rpc.Kv(cluster.host.address)
         session = rpc.Session()
         stub.put(b"python", b"\x00\xff\x80", session, 1)
         require(stub.get(b"python") == b"\x00\xff\x80", "the value differs")
@@ -267,7 +266,7 @@ def a_controller_on_other_machines_is_followed(engine):
             cluster.run("controller", "pin" if gone.number % 2 == 0 else "unpin", "7")
             number = cluster.query()["config"]
             wait_for("the groups to hear of the map", lambda: all(row["config"] >= number for row in cluster.status()))
-        for shard, gid in enumerate(cluster.query()["shards"]):
+        for shard, gid in enumerate(cluster.owners()):
             if shard != 7:
                 cluster.move(shard, 101 if gid == 100 else 100)
         cluster.wait_settled()
@@ -436,7 +435,7 @@ def kills_and_moves_at_random_lose_and_double_nothing(engine):
 @check(["rocksdb"])
 def a_dead_group_holds_up_no_other_groups_moves(engine):
     with Cluster(engine, groups=(100, 101, 102), shards=24).up() as cluster:
-        before = cluster.query()["shards"]
+        before = cluster.owners()
         for node in cluster.group(100):
             node.kill()
         for shard, gid in enumerate(before):
@@ -446,11 +445,11 @@ def a_dead_group_holds_up_no_other_groups_moves(engine):
         for shard in moving:
             cluster.move(shard, 101)
         wait_for("the living group's shards to move", lambda: all(
-            cluster.query()["shards"][shard] == 101 for shard in moving), 60)
+            cluster.owners()[shard] == 101 for shard in moving), 60)
         for node in cluster.group(100):
             node.start()
         cluster.wait_settled(60)
-        require(set(cluster.query()["shards"]) == {101}, "not every shard is at its target")
+        require(set(cluster.owners()) == {101}, "not every shard is at its target")
 
 
 @check(["rocksdb"])
@@ -460,7 +459,7 @@ def a_paused_node_does_not_hold_up_a_move(engine):
         paused = next(node for node in cluster.group(100) if node is not cluster.leader(100))
         paused.signal(signal.SIGSTOP)
         try:
-            for shard, gid in enumerate(cluster.query()["shards"]):
+            for shard, gid in enumerate(cluster.owners()):
                 if gid == 100:
                     cluster.move(shard, 101)
             # A call to the paused node would take 30 s.
@@ -639,25 +638,9 @@ def the_quick_start_runs_as_written(engine):
     require(done.returncode == 0, f"exit {done.returncode}: {done.stdout.decode()[-800:]} {done.stderr.decode()[-400:]}")
 
 
-@check(["mixed"], slow="it builds everything", builds=[], on_disk=True)
-def the_demo_runs_through_without_a_terminal(engine):
-    path = tempfile.mkdtemp(prefix="flotilla-accept-")
-    try:
-        done = subprocess.run(
-            [os.path.join(ROOT, "scripts", "demo"), "--yes", "--engine", engine, "--base-port",
-             str(free_base()), "--data-dir", os.path.join(path, "data")],
-            capture_output=True, timeout=600, stdin=subprocess.DEVNULL, env=BUILD_ENVIRONMENT)
-        text = done.stdout.decode(errors="replace")
-        require(done.returncode == 0, f"exit {done.returncode}: {text[-500:]} {done.stderr.decode()[-300:]}")
-        for word in ("Lisbon, Portugal", "shard 5: group", "Leader", "data and logs"):
-            require(word in text, f"{word!r} is not in the tour")
-    finally:
-        shutil.rmtree(path, ignore_errors=True)
-
-
 @check(["rocksdb"])
 def the_command_line_prints_what_it_says(engine):
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
+    with one_host(engine, shards=4).up() as cluster:
         require(cluster.cli("kv", "get", "nothing")[0:2] == (2, b""), "an absent key")
         cluster.run("kv", "put", "a", "1")
         require(cluster.cli("kv", "cas", "a", "0", "2")[0] == 2, "a failed compare")

@@ -14,6 +14,7 @@ import time
 
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
 
 # What a program that has crashed leaves behind.
 CRASH = ("Fatal error", "Crash", "*** ", "Backtrace", "Thread 0")
@@ -21,7 +22,7 @@ CRASH = ("Fatal error", "Crash", "*** ", "Backtrace", "Thread 0")
 
 def small(engine, **more):
     """A cluster for checks of the program that asks it."""
-    return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=4, **more)
+    return one_host(engine, shards=4, **more)
 
 
 def environment(cluster):
@@ -38,13 +39,6 @@ def redirected(cluster, redirections, *arguments, stdin=None):
 
 def require_no_crash(words, code, err):
     require(code in (0, 1, 2, 64, 69, 75) and not any(mark in err for mark in CRASH), f"{words}: exit {code}: {err}")
-
-
-def stopped_node(cluster):
-    """The directory of a node that has been stopped for good, with what was acknowledged."""
-    node = cluster.group(100)[0]
-    node.kill(signal.SIGTERM)
-    return node.directory
 
 
 @check(["rocksdb"])
@@ -93,7 +87,7 @@ def output_that_cannot_be_written_is_no_success(engine):
                 "--keys", "1000", "--batch", "1")
             require(code == 1 and "can't write to standard output" in err, f"bench engines {target}: exit {code}: {err}")
         # What reads in a child process finds the streams as its parent found them.
-        directory = stopped_node(cluster)
+        _, directory = cluster.host.stop()
         for words in (("keys", directory), ("inspect", directory), ("verify", directory), ("get", directory, "key1")):
             for target in (">/dev/full", ">&-"):
                 code, _, err = redirected(cluster, target, "snapshot", *words)
@@ -121,7 +115,7 @@ def a_command_loads_no_library_for_texts_that_it_does_not_write(engine):
 def a_live_save_stays_though_nobody_can_be_told(engine):
     with small(engine).up() as cluster:
         cluster.run("kv", "put", "k", "v")
-        node = cluster.group(100)[0]
+        node = cluster.host.replica(100)
         commands = {
             "saved": ("snapshot", "save", "--endpoint", node.address, "--out"),
             "backup": ("backup", "create", "--controllers", cluster.endpoints, "--out"),
@@ -189,7 +183,7 @@ def a_reader_that_goes_away_ends_a_command_quietly(engine):
         # More would come: what wasn't carried out is no success.
         code, err = unread_batch(cluster, b"get key00002\n")
         require(code == 1 and "standard output was closed" in err and "2 lines" in err, f"batch: exit {code}: {err}")
-        directory = stopped_node(cluster)
+        _, directory = cluster.host.stop()
         for words in (("snapshot", "scan", directory), ("snapshot", "dump", directory)):
             line, code, err = first_line(*words)
             require(code == 0 and not err and line, f"{words}: exit {code}: {line[:80]!r}: {err}")
@@ -199,12 +193,12 @@ def a_reader_that_goes_away_ends_a_command_quietly(engine):
 def one_processor_is_enough(engine):
     """Swift's tasks then share one thread: whoever keeps it busy, or blocks it, stops all others for good."""
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
-    with Cluster(engine, replicas=1, controllers=1, shards=4).up() as cluster:
+    with two_groups(engine, shards=4).up() as cluster:
         pairs = [(f"key{number:05}", "v" * 300) for number in range(3000)]
         cluster.put_many(pairs)
         code, err = unread_batch(cluster, b"".join(b"get %s\n" % key.encode() for key, _ in pairs))
         require(code == 1 and "standard output was closed" in err, f"batch: exit {code}: {err}")
-        shards = cluster.query()["shards"]
+        shards = cluster.owners()
         cluster.move(0, 101 if shards[0] == 100 else 100)
         cluster.wait_settled()
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", os.path.join(cluster.path, "backup"))
@@ -230,7 +224,7 @@ def closed_streams_break_nothing(engine):
         require(code == 1 and "can't read standard input" in err, f"a directory: exit {code}: {err}")
         require(cluster.get("k") == "v", "the value has changed")
         # A node without any of them: no file of its engine has their numbers.
-        node = cluster.group(100)[0]
+        node = cluster.host
         node.kill(signal.SIGTERM)
         node.process = subprocess.Popen(
             ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", PROGRAM, *node.arguments()], env=environment(cluster))
@@ -239,12 +233,12 @@ def closed_streams_break_nothing(engine):
         for descriptor in range(3):
             found = os.readlink(f"/proc/{node.process.pid}/fd/{descriptor}")
             require(found == "/dev/null", f"descriptor {descriptor} of the node is {found}")
-        node.kill(signal.SIGTERM)
+        _, directory = node.stop()
         # The same of what reads in a child process.
         for target in ("<&-", "2>&-", "<&- 2>&-"):
-            code, out, err = redirected(cluster, target, "snapshot", "get", node.directory, "k")
+            code, out, err = redirected(cluster, target, "snapshot", "get", directory, "k")
             require((code, out) == (0, b"v\n"), f"snapshot get {target}: exit {code}: {out} {err}")
-        cluster.run("snapshot", "verify", node.directory)
+        cluster.run("snapshot", "verify", directory)
 
 
 @check(["rocksdb"])
@@ -329,7 +323,7 @@ def keys_and_values_are_the_bytes_that_were_typed(engine):
             done = subprocess.run([PROGRAM, *words], capture_output=True, timeout=60)
             require(done.returncode == 64 and b"not UTF-8" in done.stderr and b"/tmp/\xff" in done.stderr, f"{words}: {done}")
         # A stopped node is asked in the same way.
-        directory = stopped_node(cluster)
+        _, directory = cluster.host.stop()
         code, out, err = cluster.cli("snapshot", "get", directory, b"\xffkey")
         require((code, out) == (0, b"v:\xffkey\n"), f"snapshot get: exit {code}: {out} {err}")
         code, out, err = cluster.cli("snapshot", "keys", directory, "--prefix", b"\xff")
@@ -609,7 +603,7 @@ def a_transaction_is_one_step_and_happens_once(engine):
     """`kv txn`, and the same from Python, also again after the group's leader has been killed."""
     import rpc
 
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
+    with ManagedCluster(engine, shards=4).up() as cluster:
         def txn(text, *more):
             done = subprocess.run([PROGRAM, "kv", "txn", *more], input=text.encode(), capture_output=True, timeout=60,
                                   env=environment(cluster))
@@ -655,7 +649,7 @@ def a_transaction_is_one_step_and_happens_once(engine):
         first = rpc.transact_at_leader(cluster, 100, steps, session, 1)
         require([step.WhichOneof("result") for step in first.steps] == ["number", "record"], f"{first}")
         require(first.steps[0].number == 7 and first.steps[1].record.value == b"7", f"{first}")
-        cluster.leader(100).kill(signal.SIGKILL)
+        cluster.leader(100).crash()
         require(first.carried_out, f"{first}")
         again = rpc.transact_at_leader(cluster, 100, steps, session, 1)
         require(again == first, f"the retry was answered {again}")

@@ -7,11 +7,11 @@ import subprocess
 from urllib.parse import quote
 
 from checks import check
-from dashboard_checks import Dashboard
-from harness import Cluster, require
+from dashboard_checks import HostDashboard
+from harness import require
+from managed_cluster import one_host, two_groups
 from redis_checks import Line, redis_server
 from redis_mode_checks import equal
-from restore_checks import restore, stop
 
 EXPIRY = 4_000_000_000_000
 ODD = [b"\xff\x00", '=a,"b";\\x41\né'.encode(), b"", b"m" * 900]
@@ -45,14 +45,10 @@ def check_lost_element(cluster, directory):
     require(b"element rows" in cluster.cli("snapshot", "verify", directory)[1], "verify must find lost elements")
 
 
-def small_cluster(engine):
-    return Cluster(engine, replicas=1, controllers=1, shards=2, resp=["--resp-proxy", "--resp-flush"])
-
-
 @check()
 def collections_survive_migration_backup_and_export(engine):
-    with small_cluster(engine).up() as old, small_cluster(engine) as new:
-        line = Line(old.nodes[1].resp_port, timeout=60)
+    with two_groups(engine, mode="proxy", flags=["--resp-flush"]).up() as old, one_host(engine, mode="proxy") as new:
+        line = Line(old.host.resp_port, timeout=60)
         for words in WRITES + [["PEXPIREAT", key, EXPIRY] for key in TYPES]:
             require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")
         expected = contents(line)
@@ -61,7 +57,7 @@ def collections_survive_migration_backup_and_export(engine):
             equal(contents(line), expected)
             equal({line.ask("PEXPIRETIME", key) for key in TYPES}, {b":%d" % EXPIRY})
 
-        for shard, gid in enumerate(old.query()["shards"]):
+        for shard, gid in enumerate(old.owners()):
             old.move(shard, 201 - gid)
         old.wait_settled()
         old.run("group", "check")
@@ -69,7 +65,7 @@ def collections_survive_migration_backup_and_export(engine):
         require("WRONGTYPE" in old.cli("kv", "get", "hash")[2], "a native get must name the type error")
         require(float(old.run("kv", "ttl", "hash")) > 1e9, "kv ttl must work on a collection")
         equal([pair.get("type", "string") for pair in old.json("kv", "scan")], TYPES)
-        with Dashboard(old.endpoints) as dashboard:
+        with HostDashboard(old.host) as dashboard:
             dashboard.wait("six keys", lambda state: state["metrics"]["totalKeys"] == 6, 20)
             equal(len(dashboard.get("/api/keys/scan")["pairs"]), 6)
             shown = dashboard.get("/api/keys/get?key=list")["collection"]
@@ -96,28 +92,26 @@ def collections_survive_migration_backup_and_export(engine):
         differences = json.loads(old.cli("snapshot", "diff", first, second, "-w", "json")[1])["differences"]
         equal([difference["key"] for difference in differences], ["list"])
 
-        stop(old.nodes)
-        for node in old.nodes[1:]:
-            require(not old.json("snapshot", "verify", node.directory)["damage"], "a healthy node must verify")
-        dump = b"".join(old.run("snapshot", "dump", node.directory, "--format", "resp") for node in old.nodes[1:])
+        directories = [host.stop()[-1] for host in old.hosts]
+        for directory in directories:
+            require(not old.json("snapshot", "verify", directory)["damage"], "a healthy node must verify")
+        dump = b"".join(old.run("snapshot", "dump", directory, "--format", "resp") for directory in directories)
         with redis_server(old.path) as port, Line(port) as redis:
             subprocess.run(["redis-cli", "-p", str(port), "--pipe"], input=dump, check=True, capture_output=True)
             redis.ask("LSET", "list", -1, 4199)
             verify(redis)
 
         if engine == "sqlite":
-            check_lost_element(old, old.nodes[1].directory)
+            check_lost_element(old, directories[0])
 
-        equal(restore(first, new.path, new, engine)[0], 0)
-        new.start()
-        new.ready()
-        verify(Line(new.nodes[1].resp_port, timeout=60))
+        new.up(backup=first)
+        verify(Line(new.host.resp_port, timeout=60))
 
 
-@check()
+@check(["rocksdb", "lmdb", "sqlite"])
 def status_counts_keys_and_marks_estimates(engine):
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1, resp=True).up() as cluster:
-        line = Line(cluster.nodes[1].resp_port, timeout=60)
+    with one_host(engine, shards=1).up() as cluster:
+        line = Line(cluster.host.resp_port, timeout=60)
 
         def counted(exact=False):
             line.ask("GET", "n")  # waits until the writes are stored
@@ -139,8 +133,8 @@ def status_counts_keys_and_marks_estimates(engine):
 
 @check(["rocksdb", "lmdb", "sqlite"])
 def status_counts_a_few_large_or_often_written_keys(engine):
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1, resp=True).up() as cluster:
-        line = Line(cluster.nodes[1].resp_port, timeout=60)
+    with one_host(engine, shards=1).up() as cluster:
+        line = Line(cluster.host.resp_port, timeout=60)
 
         def counted():
             line.ask("GET", "n")
@@ -162,8 +156,8 @@ def status_counts_a_few_large_or_often_written_keys(engine):
 
 @check(["lmdb"])
 def dashboard_filters_keys_and_pages_items(engine):
-    with small_cluster(engine).up() as cluster, Dashboard(cluster.endpoints) as dashboard:
-        line = Line(cluster.nodes[1].resp_port, timeout=60)
+    with one_host(engine, shards=2, mode="proxy").up() as cluster, HostDashboard(cluster.host) as dashboard:
+        line = Line(cluster.host.resp_port, timeout=60)
         names = [f"a{{t}}{number:05}" for number in range(1_100)]
         for words in [*WRITES, ["MSET", *(word for name in names for word in (name, "v"))]]:
             require(line.ask(*words)[:1] != b"-", f"{words[:2]} failed")

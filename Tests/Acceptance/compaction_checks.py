@@ -89,6 +89,6 @@ def scan_within_a_hash_tag_needs_only_its_shard(engine):
     with Cluster(engine, replicas=1, controllers=1, shards=2).up() as cluster:
         # The tag b is in the lower half of the slots.
         cluster.put_many([("{a}1", "v"), ("{b}1", "v"), ("{b}2", "v"), ("{c}1", "v")])
-        cluster.group(cluster.query()["shards"][1])[0].kill()
+        cluster.group(cluster.owners()[1])[0].kill()
         keys = cluster.run("kv", "scan", "--prefix={b}", "--keys-only").split()
         require(keys == [b"{b}1", b"{b}2"], str(keys))

@@ -74,7 +74,7 @@ def consistency_migration_keeps_a_key_that_the_leader_lost(engine):
         damage_leader(cluster)
         cluster.move(0, 101)
         cluster.wait_settled()
-        require(cluster.query()["shards"] == [101], "the migration was aborted")
+        require(cluster.owners() == [101], "the migration was aborted")
         require_healed(cluster)
 
 

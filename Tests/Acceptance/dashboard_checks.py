@@ -14,6 +14,7 @@ import urllib.parse
 
 from checks import check
 from harness import MIXED, PROGRAM, ROOT, Cluster, Failure, Node, free_base, free_ports, require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
 from rpc import Session, append_at_leader
 
 
@@ -86,6 +87,20 @@ class Dashboard:
             "/api/actions/move", method="POST", body=json.dumps({"shardId": shard, "groupId": gid}), headers=headers)
 
 
+class HostDashboard(Dashboard):
+    """The dashboard that a managed host serves."""
+
+    def __init__(self, host):
+        self.address = f"127.0.0.1:{host.http_port}"
+
+    def __enter__(self):
+        wait_for("the dashboard", self.state)
+        return self
+
+    def __exit__(self, *_):
+        pass
+
+
 def nodes_of(state):
     topology = state["topology"]
     return topology["configCluster"]["nodes"] + [node for group in topology["shardGroups"] for node in group["nodes"]]
@@ -151,7 +166,7 @@ def a_dashboard_shows_the_cluster_with_erafts_fields(engine):
 
 @check(["rocksdb"])
 def a_dashboard_shows_load_latencies_and_history(engine):
-    with Cluster(engine, shards=4).up() as cluster, Dashboard(cluster.endpoints) as dashboard:
+    with one_host(engine, shards=4).up() as cluster, HostDashboard(cluster.host) as dashboard:
         stop = threading.Event()
 
         def work():
@@ -183,7 +198,7 @@ def a_dashboard_shows_load_latencies_and_history(engine):
 
 @check(["rocksdb"])
 def a_dashboard_sends_updates_by_itself(engine):
-    with Cluster(engine, groups=(100,), shards=2).up() as cluster, Dashboard(cluster.endpoints) as dashboard:
+    with one_host(engine, shards=2).up() as cluster, Dashboard(cluster.endpoints) as dashboard:
         host, port = dashboard.address.rsplit(":", 1)
         connection = http.client.HTTPConnection(host, int(port), timeout=30)
         connection.request("GET", "/api/stream")
@@ -316,8 +331,8 @@ def a_dashboard_outlives_nodes_that_answer_garbage_or_never(engine):
 
 @check(["rocksdb"])
 def a_dashboard_answers_mistakes_in_json(engine):
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
-        with Dashboard(cluster.endpoints) as dashboard:
+    with one_host(engine, shards=4).up() as cluster:
+        with HostDashboard(cluster.host) as dashboard:
             dashboard.wait("the map", lambda state: len(state["shards"]) == 4)
             for path in ("/nothing", "/api/nothing", "/api/shards/1", "/app.js/..", "/%2e%2e/etc/passwd"):
                 error_of(dashboard.ask(path), 404, "not-found")
@@ -357,7 +372,7 @@ def a_dashboard_answers_mistakes_in_json(engine):
             plan = dashboard.get("/api/plan?join=101=127.0.0.1:1,127.0.0.1:2,127.0.0.1:3")
             require(len(plan["moves"]) == 2 and plan["after"] == {"100": 2, "101": 2}, f"{plan}")
             # What was only asked has changed nothing.
-            require(set(cluster.query()["shards"]) == {100}, "a plan moved something")
+            require(set(cluster.owners()) == {100}, "a plan moved something")
             # A port in use, and mistyped flags.
             port = dashboard.address.split(":")[1]
             code, out, err = cluster.cli("dashboard", "--port", port)
@@ -370,15 +385,15 @@ def a_dashboard_answers_mistakes_in_json(engine):
 
 @check(["rocksdb"])
 def a_dashboard_moves_shards_only_when_told_so_by_its_own_page(engine):
-    with Cluster(engine, shards=4).up() as cluster:
+    with two_groups(engine, shards=4).up() as cluster:
         cluster.put_many([(f"key{number}", "x" * 100) for number in range(400)])
-        source = cluster.query()["shards"][0]
+        source = cluster.owners()[0]
         target = 201 - source
         with Dashboard(cluster.endpoints) as dashboard:
-            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 9)
+            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 3)
             require("--allow-actions" in error_of(dashboard.move(0, target), 403, "forbidden"), "no remedy")
         with Dashboard(cluster.endpoints, "--allow-actions") as dashboard:
-            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 9)
+            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 3)
             require(dashboard.state()["status"]["allowActions"], "actions aren't shown as allowed")
             for changes in ({"Origin": None}, {"Origin": "http://evil.example"}, {"Sec_Fetch_Site": "cross-site"},
                             {"X_Flotilla_Action": None}, {"Content_Type": "text/plain"}, {"Origin": "null"}):
@@ -390,7 +405,7 @@ def a_dashboard_moves_shards_only_when_told_so_by_its_own_page(engine):
             error_of(answer, 400, "bad-request")
             answer = dashboard.ask("/api/actions/move", method="POST", body="x" * 100000, headers=headers)
             error_of(answer, 413, "too-large")
-            require(cluster.query()["shards"][0] == source, "a refused move has begun")
+            require(cluster.owners()[0] == source, "a refused move has begun")
             answer = dashboard.move(0, target)
             require(answer.status == 202 and answer.json()["config"] > 0 and answer.json()["outcome"] == "begun", f"{answer.status} {answer.body}")
             state = dashboard.wait("the move to have ended", lambda state: any(
@@ -404,14 +419,14 @@ def a_dashboard_moves_shards_only_when_told_so_by_its_own_page(engine):
 
 @check(["rocksdb", "lmdb", "sqlite"])
 def a_dashboard_shows_how_far_a_move_has_come(engine):
-    with Cluster(engine, shards=4).up({"FLOTILLA_FAILPOINTS": "piece-fetched=60"}) as cluster:
+    with two_groups(engine, shards=4).up({"FLOTILLA_FAILPOINTS": "piece-fetched=60"}) as cluster:
         for number in range(16):
             cluster.run("kv", "put", f"{{a}}{number}", "-", stdin=os.urandom(1 << 20))
         rows = [shard for node in cluster.status() for shard in node["shards"] or []]
         shard = max(rows, key=lambda row: row["bytes"])["shardId"]
-        target = 201 - cluster.query()["shards"][shard]
+        target = 201 - cluster.owners()[shard]
         with Dashboard(cluster.endpoints) as dashboard:
-            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 9)
+            dashboard.wait("the map", lambda state: state["metrics"]["healthyNodes"] == 3)
             cluster.move(shard, target)
             seen = []
 
@@ -428,10 +443,10 @@ def a_dashboard_shows_how_far_a_move_has_come(engine):
 
 @check(["rocksdb", "lmdb", "sqlite"])
 def a_dashboard_finds_out_whether_replicas_agree(engine):
-    with Cluster(engine, groups=(100,), shards=2).up() as cluster:
+    with ManagedCluster(engine, shards=2).up() as cluster:
         cluster.put_many([(f"key{number}", "x" * 100) for number in range(100)])
         cluster.wait_replicas_agree(100)
-        with Dashboard(cluster.endpoints) as dashboard:
+        with HostDashboard(cluster.host) as dashboard:
             dashboard.wait("the map", lambda state: len(state["shards"]) == 2)
             exact = cluster.status(100, exact=True)[0]
             for shard in (0, 1):
@@ -440,7 +455,7 @@ def a_dashboard_finds_out_whether_replicas_agree(engine):
                 hashes = {row["shardId"]: row["contentHash"] for row in exact["shards"]}
                 require({row["hash"] for row in content["replicas"]} == {hashes[shard]}, f"{content}, {hashes}")
             for node in cluster.group(100)[1:]:
-                node.kill()
+                node.crash()
             content = dashboard.get("/api/shards/0/content")
             require(content["verdict"] == "unreachable", f"{content}")
             require(sum(1 for row in content["replicas"] if row["error"]) == 2, f"{content}")
@@ -449,12 +464,12 @@ def a_dashboard_finds_out_whether_replicas_agree(engine):
 @check(["rocksdb"])
 def a_dashboard_gives_keys_as_they_are(engine):
     hostile = [b"<script>alert(1)</script>", b"<img src=x onerror=alert(1)>", "żółw\n".encode(), b"\xff\xfe\x00binary", b"a&b=c+d"]
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
+    with one_host(engine, shards=4).up() as cluster:
         for key in hostile:
             append_at_leader(cluster, 100, key, b"v:" + key, Session(), 1)
         cluster.put_many([(f"page{number:03}", "x") for number in range(25)])
         cluster.run("kv", "put", "long", "-", stdin=b"y" * 200000)
-        with Dashboard(cluster.endpoints) as dashboard:
+        with HostDashboard(cluster.host) as dashboard:
             dashboard.wait("the map", lambda state: len(state["shards"]) == 4)
             for key in hostile:
                 encoded = base64.b64encode(key).decode()

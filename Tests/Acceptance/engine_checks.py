@@ -1,5 +1,6 @@
 """Checks of what the engines promise to a running cluster: native movement, copies, conversion."""
 
+import contextlib
 import json
 import os
 import random
@@ -13,6 +14,7 @@ from pathlib import Path
 from browser_checks import pages
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, Unsupported, built, own_mounts, require, wait_for
+from rpc import Kv, Refused, Session
 
 FORMS = {"rocksdb": "rocksdb-sst-1", "lmdb": "portable-1", "sqlite": "sqlite-db-1"}
 OTHER = {"rocksdb": "lmdb", "lmdb": "sqlite", "sqlite": "rocksdb"}
@@ -64,7 +66,7 @@ def families_move_in_the_engines_own_form(engine):
         follower.start()
         form = FORMS[engine]
         wait_for("a snapshot in the engine's form", lambda: f"({form})" in follower.log_text(), 60)
-        for shard, gid in enumerate(cluster.query()["shards"]):
+        for shard, gid in enumerate(cluster.owners()):
             cluster.move(shard, 101 if gid == 100 else 100)
         cluster.wait_settled(60)
         logs = "".join(node.log_text() for node in cluster.nodes)
@@ -134,8 +136,12 @@ def a_full_disk_refuses_puts_and_takes_deletes(engine):
         try:
             cluster.up()
             value = random.Random(7).randbytes(500_000).hex()  # does not compress to much less than it is
-            stored = 0
-            for number in range(400):
+            stored, client = 0, Kv(node.address)
+            with contextlib.suppress(Refused):
+                while stored < 400:
+                    client.put(b"key%d" % stored, value.encode(), Session(), 1)
+                    stored += 1
+            for number in range(stored, 401):
                 code, _, err = cluster.cli("kv", "put", f"key{number}", "-", stdin=value.encode(), timeout=90)
                 if code != 0:
                     break
@@ -143,8 +149,9 @@ def a_full_disk_refuses_puts_and_takes_deletes(engine):
             require(code == 1 and "nearly full" in err, f"after {stored} values: exit {code}: {err}")
             require(stored > 10, f"only {stored} values of 1 MB found room in 250 MiB")
             require(cluster.get("key0") == value and cluster.get(f"key{stored - 1}") == value, "a value is lost")
-            for number in range(stored):
-                require(cluster.cli("kv", "delete", f"key{number}", timeout=90)[0] == 0, f"key{number} can't be deleted")
+            deletes = "".join(f"delete key{number}\n" for number in range(stored)).encode()
+            cluster.run("kv", "batch", "--in-order", stdin=deletes, timeout=180)
+            require(cluster.contents() == {}, "keys remain after the deletes")
 
             def takes_again():
                 return cluster.cli("kv", "put", "after", "room", timeout=90)[0] == 0

@@ -6,6 +6,7 @@ import time
 
 from checks import check
 from harness import Cluster, free_ports, require, wait_for
+from managed_cluster import one_host
 from redis_checks import Line
 
 
@@ -100,7 +101,7 @@ def fencing_discards_the_copy_of_a_force_aborted_target(engine):
         [source], [target] = cluster.group(100), cluster.group(101)
         cluster.run("kv", "put", "k", "old")
         cluster.move(0, 101)
-        wait_for("the activation", lambda: cluster.query()["shards"] == [101])
+        wait_for("the activation", lambda: cluster.owners() == [101])
         for _ in range(5):
             cluster.run("kv", "put", "k", "lost")
         versions = [version(cluster, "k")]
@@ -125,7 +126,7 @@ def fencing_redirects_clients_of_a_force_aborted_target(engine):
         [source], [target] = cluster.group(100), cluster.group(101)
         cluster.run("kv", "put", "k", "old")
         cluster.move(0, 101)
-        wait_for("the activation", lambda: cluster.query()["shards"] == [101])
+        wait_for("the activation", lambda: cluster.owners() == [101])
         target.kill()
         cluster.run("controller", "move", "0", "--force-abort", "--accept-loss")
         target.start()
@@ -141,17 +142,14 @@ def fencing_redirects_clients_of_a_force_aborted_target(engine):
 
 @check(["rocksdb"])
 def watch_on_an_absent_key_sees_a_set_and_delete(engine):
-    with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
-        cluster.run("upgrade", "finalize")
-        # The leader serves the commands itself, and the followers forward them.
-        for node in cluster.group(100):
-            for key, expected in (("k", b"*-1"), ("other", ("*", b"+OK"))):
-                with Line(node.resp_port) as line:
-                    require(line.ask("WATCH", "k") == b"+OK", "WATCH failed")
-                    with Line(node.resp_port) as writer:
-                        writer.ask("SET", key, "v")
-                        writer.ask("DEL", key)
-                    line.ask("MULTI")
-                    line.ask("SET", "{k}2", "v")
-                    reply = line.ask("EXEC")
-                    require(reply == expected, f"after {key} was set and deleted, EXEC returned {reply}")
+    with one_host(engine).up() as cluster:
+        for key, expected in (("k", b"*-1"), ("other", ("*", b"+OK"))):
+            with Line(cluster.host.resp_port) as line:
+                require(line.ask("WATCH", "k") == b"+OK", "WATCH failed")
+                with Line(cluster.host.resp_port) as writer:
+                    writer.ask("SET", key, "v")
+                    writer.ask("DEL", key)
+                line.ask("MULTI")
+                line.ask("SET", "{k}2", "v")
+                reply = line.ask("EXEC")
+                require(reply == expected, f"after {key} was set and deleted, EXEC returned {reply}")

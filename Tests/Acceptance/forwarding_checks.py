@@ -36,7 +36,7 @@ def forwarding_flag_executes_writes_once_through_failover_and_migration(engine):
     cluster = Cluster(engine, controllers=1, shards=1)
     cluster.group_options = ["--forward"]
     with cluster.up():
-        owner = cluster.query()["shards"][0]
+        owner = cluster.owners()[0]
         other = 201 - owner
         entry, session = cluster.group(other)[0], Session()
         for node in cluster.nodes[1:]:
@@ -57,7 +57,7 @@ def forwarding_flag_executes_writes_once_through_failover_and_migration(engine):
         require(lengths == list(range(1, 301)), f"appends were lost or repeated: {lengths}")
 
 
-@check(["rocksdb"], alone="the leader must keep its leadership")
+@check(["rocksdb"])
 def cancelled_and_expired_reads_are_not_executed(engine):
     with Cluster(engine, groups=(100,), replicas=2, controllers=1, shards=1).up() as cluster:
         leader = cluster.leader(100)

@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import os
 import re
 import signal
 from contextlib import contextmanager
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import redis
 
-from auth_cluster import PASSWORD, AuthCluster, RawErrors, Redis, basic
+from auth_cluster import PASSWORD, RawErrors, Redis, SecureHosts, basic
 from auth_matrix_checks import ADMIN, HOST_ONLY, HOST_RPCS, MONITOR, NODE, outcome
 from checks import check
 from harness import ROOT, require, wait_for
@@ -20,16 +19,6 @@ from managed_cluster import ManagedCluster
 class PlainRedis(Redis):
     def __init__(self, port):
         self.connection = redis.Connection("127.0.0.1", port, socket_timeout=30, parser_class=RawErrors)
-
-
-class SecureHosts(ManagedCluster):
-    files, context, channel = AuthCluster.files, AuthCluster.context, AuthCluster.channel
-    call, kv, https = AuthCluster.call, AuthCluster.kv, AuthCluster.https
-    add_user, enable = AuthCluster.add_user, AuthCluster.enable
-
-    def __init__(self, engine, hosts):
-        super().__init__(engine, hosts, secure=True)
-        self.ca, self.channels = f"{self.certs}/ca.crt", {}
 
 
 def get(host, path, **headers):
@@ -51,13 +40,13 @@ def has_controller(host):
 
 
 @contextmanager
-def paused(host, replica):
-    pid = next(pid for pid in host.children() if f"replicas/{replica}" in Path(f"/proc/{pid}/cmdline").read_text())
-    os.kill(pid, signal.SIGSTOP)
+def paused(host, gid):
+    replica = host.replica(gid)
+    replica.signal(signal.SIGSTOP)
     try:
         yield
     finally:
-        os.kill(pid, signal.SIGCONT)
+        replica.signal(signal.SIGCONT)
 
 
 def check_delivery(connect, places):
@@ -165,7 +154,7 @@ def gateway_proxies_with_roles_and_restarts_without_the_controller(engine):
         cluster.run("group", "member", "list", "--node", host.address)
         cluster.run("backup", "create", "--controllers", host.address, "--out", f"{cluster.path}/backup")
 
-        with paused(controller, "controller"):
+        with paused(controller, 0):
             host.crash()
             host.start()
             wait_for("a forwarded read", lambda: cluster.kv("app", host, get={"key": b"key1"})[0] == "OK")
@@ -211,6 +200,6 @@ def gateway_is_a_seed_for_redis_cluster_clients(engine):
         wait_for("the gateway's leases", lambda: all(PlainRedis(port)("PUBLISH", "lease", "") for port in ports))
         check_delivery(PlainRedis, ports)
 
-        with paused(host, "group"):
+        with paused(host, 100 if host.replica(100) else 101):
             status, text = get(host, "/readyz")
             require(status == 503 and "does not respond" in text, text)

@@ -17,7 +17,7 @@ import grpc
 import h2.config
 import h2.connection
 import h2.events
-from auth_cluster import PASSWORD, AuthCluster
+from auth_cluster import PASSWORD, SecureHosts
 from checks import check
 from docs_checks import code_blocks
 from google.protobuf import descriptor_pool
@@ -236,7 +236,7 @@ def check_example_client(cluster):
 
 @check(["rocksdb"])
 def docs_grpc_guide_and_example_run_with_tls(engine):
-    with AuthCluster(engine, shards=4).up() as cluster:
+    with SecureHosts(engine, shards=4).up() as cluster:
         password_file = f"{cluster.certs}/admin.password"
         Path(password_file).write_text(PASSWORD + "\n")
         cluster.run("user", "add", "admin", "--role", "admin", "--new-password-file", password_file)

@@ -5,6 +5,7 @@ bounded; everything lives in one temporary directory that is removed at the end.
 """
 
 import ctypes
+import functools
 import json
 import os
 import random
@@ -166,7 +167,8 @@ def free_ports(count):
         if len(found) == count:
             return found
         port = random.randrange(*ports_below_the_systems())
-        if reserve(port):
+        # The other half of each thousand is for the port ranges of managed hosts.
+        if port % 1000 < 500 and reserve(port):
             found.append(port)
     raise Failure("no free ports")
 
@@ -204,7 +206,7 @@ class Node:
 
     def arguments(self, engine=None):
         verb = ["controller", "serve"] if self.gid == 0 else ["group", "serve", "--gid", str(self.gid)]
-        arguments = verb + [
+        arguments = verb + ([] if self.cluster.server else node_flags) + [
             "--id", str(self.number), "--cluster", ",".join(self.cluster.addresses[self.gid]),
             "--db", self.directory, "--engine", engine or self.engine, "--retain", str(self.cluster.retain)]
         if self.gid == 0:
@@ -213,11 +215,15 @@ class Node:
             arguments += ["--controllers", self.cluster.endpoints, *self.cluster.group_options]
             if self.cluster.resp_ports:
                 arguments += ["--resp-port", str(self.resp_port), *self.cluster.resp_options]
-        return arguments + self.cluster.node_options + ([] if self.cluster.server else node_flags)
+        return arguments + self.cluster.node_options
 
     @property
     def resp_port(self):
         return self.cluster.resp_ports[self.gid][self.number]
+
+    def replica(self, gid):
+        """A hand-run node is its own replica."""
+        return self
 
     def start(self, environment=None):
         require(self.process is None, f"{self.directory} runs already")
@@ -266,6 +272,12 @@ class Cluster:
             self.create_certificates()
             self.node_options = ["--certs-dir", self.certs]
             self.client_environment = {"FLOTILLA_CERTS_DIR": self.certs}
+
+    @functools.cached_property
+    def probe(self):
+        # Imported late, because it imports this module.
+        from probe import Probe
+        return Probe(self)
 
     def create_certificates(self):
         self.run("cert", "create-ca", "--certs-dir", self.certs)
@@ -345,12 +357,16 @@ class Cluster:
 
     def has_one_version(self):
         """Until then, a new group refuses newer Redis commands with TRYAGAIN."""
-        nodes = json.loads(self.cli("upgrade", "status", "-w", "json")[1] or "{}").get("nodes", [])
-        return len({node.get("activeVersion") for node in nodes} - {None}) <= 1
+        statuses = self.probe.statuses(self.probe.replicas(), brief=True)
+        return len({status.versions.active for status in statuses} - {0}) <= 1
 
     def settled(self):
-        config = self.query()
-        return not config["moves"] and all(config["shards"])
+        config = self.probe.config()
+        return not config.moves and all(config.shards)
+
+    def owners(self):
+        """The group of each shard."""
+        return list(wait_for("the shard map", self.probe.config).shards)
 
     def cli(self, *arguments, stdin=None, timeout=60, env=None):
         done = subprocess.run(
@@ -375,10 +391,8 @@ class Cluster:
 
     def leader(self, gid):
         def probe():
-            for row in self.status(gid):
-                if row["role"] == "Leader" and self.group(gid)[row["id"]].process is not None:
-                    return self.group(gid)[row["id"]]
-            return None
+            nodes = {node.replica(gid).address: node for node in self.group(gid) if node.process is not None}
+            return nodes.get(self.probe.leader(nodes))
         return wait_for(f"a leader of group {gid}", probe)
 
     def put_many(self, pairs):
@@ -399,6 +413,10 @@ class Cluster:
 
     def move(self, shard, gid):
         self.run("controller", "move", str(shard), str(gid))
+
+    def backup(self, out):
+        self.run("backup", "create", "--controllers", self.endpoints, "--out", out)
+        return out
 
     def wait_settled(self, seconds=60):
         wait_for("moves to end", self.settled, seconds)
@@ -473,8 +491,9 @@ class Writers:
     def verify(self):
         """Every acknowledged item is there, in order, none twice."""
         require(not any(self.failed), f"a write failed: {[f for f in self.failed if f][:3]}")
+        values = {pair["key"]: pair["value"] for pair in self.cluster.json("kv", "scan", "--prefix", "writer")}
         for number in range(self.count):
-            value = self.cluster.get(f"writer{number}") or ""
+            value = values.get(f"writer{number}", "")
             expected = "".join(f"{item};" for item in range(self.acknowledged[number]))
             require(
                 value == expected,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from checks import check
 from harness import PROGRAM, Cluster, Node, free_base, free_ports, preloaded, require, wait_for
-from redis_checks import NO_ELECTIONS, Line
+from redis_checks import Line
 
 STALLED_SYNC = """
 #include <stdlib.h>
@@ -36,7 +36,7 @@ def wait_healthy(cluster):
     wait_for("a healthy cluster", lambda: cluster.run("health"))
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def health_reports_lagging_and_frozen_nodes_and_a_lost_controller(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=["--http-port", "0"]) as cluster:
         leader, other, slow = cluster.group(100)
@@ -109,7 +109,7 @@ def restarted_nodes_find_a_replaced_controller(engine):
         for node in groups:
             node.start()
         cluster.endpoints = new.address
-        cluster.move(0, 201 - cluster.query()["shards"][0])
+        cluster.move(0, 201 - cluster.owners()[0])
         cluster.wait_settled()
         require(cluster.get("k") == "v", "the key did not migrate")
 

@@ -6,9 +6,10 @@ import re
 from browser_checks import pages
 from checks import check
 from harness import Cluster, require
+from managed_cluster import ManagedCluster
 from redis_checks import Line
 from redis_mode_checks import equal
-from restore_checks import restore, stop
+from restore_checks import restore
 
 MARKUP = '</title><img src=x onerror="alert(1)">:'
 KEYS = 204
@@ -74,22 +75,21 @@ def check_page(cluster, path):
 
 @check(["mixed"], slow="it runs in a browser")
 def inspector_counts_keys_and_includes_elements(engine):
-    options = {"groups": (100,), "controllers": 1, "shards": 2, "resp": ["--resp-proxy"]}
-    with Cluster(engine, **options).up() as cluster, Cluster("lmdb", **options) as restored:
-        line = Line(cluster.leader(100).resp_port, timeout=60)
+    with ManagedCluster(engine, shards=2, mode="proxy").up() as cluster, Cluster("lmdb", groups=(100,)) as restored:
+        line = Line(cluster.host.resp_port, timeout=60)
         empty, backup = f"{cluster.path}/empty", f"{cluster.path}/backup"
         equal(cluster.json("backup", "create", "--controllers", cluster.endpoints, "--out", empty)["keys"], 0)
         write_keys(line)
         equal(cluster.json("backup", "create", "--controllers", cluster.endpoints, "--out", backup)["keys"], KEYS)
         cluster.wait_replicas_agree(100)
-        stop(cluster.nodes)
-        for path in [backup] + [node.directory for node in cluster.group(100)]:
+        directories = [host.stop()[1] for host in cluster.hosts]
+        for path in [backup] + directories:
             check_sizes(cluster, path)
             check_filters(cluster, path)
         check_page(cluster, backup)
         growth = cluster.json("snapshot", "usage", backup, "--since", empty, "--sort=keys")["children"][0]
         equal((growth["prefix"], growth["growth"]["keys"]), ("user:", 200))
-        convert = ["--from", cluster.group(100)[0].directory, "--to", f"{cluster.path}/converted", "--engine=lmdb"]
+        convert = ["--from", directories[0], "--to", f"{cluster.path}/converted", "--engine=lmdb"]
         converted = cluster.run("snapshot", "convert", *convert)
         for output in (restore(backup, restored.path, restored, "lmdb")[1], converted):
             equal(re.findall(r"(\d+) keys", str(output)), [str(KEYS)])

@@ -7,22 +7,20 @@ import subprocess
 import time
 
 from checks import check
-from harness import PROGRAM, Cluster, require, wait_for
-from restore_checks import back_up, checksums, furthest, stop
+from harness import PROGRAM, require, wait_for
+from managed_cluster import one_host, two_groups
+from restore_checks import checksums
 
 PREFIX = "monday/"
 
 
 def backed_up(old, keys):
-    """Fills a cluster, stops it, and makes a backup of it."""
+    """Fills a cluster, makes a backup of it, and stops it."""
     old.up()
     old.put_many(list(keys.items()))
     old.run("kv", "ttl", "--set", "20h", next(iter(keys)))
-    for gid in (100, 101):
-        old.wait_replicas_agree(gid)
-    stop(old.nodes)
-    archive = os.path.join(old.path, "backup")
-    back_up(old, [furthest(old, gid) for gid in (0, 100, 101)], archive)
+    archive = old.backup(os.path.join(old.path, "backup"))
+    old.host.stop()
     return archive
 
 
@@ -34,7 +32,7 @@ def into(archive, cluster, *arguments, prefix=PREFIX):
 def a_backup_goes_into_a_live_cluster_under_a_prefix(engine):
     other = {"rocksdb": "lmdb", "lmdb": "sqlite", "sqlite": "rocksdb"}[engine]
     keys = {f"key{number}": f"value{number}" for number in range(500)}
-    with Cluster(other, shards=4) as old, Cluster(engine, shards=16) as live:
+    with one_host(other, shards=4) as old, one_host(engine, shards=16) as live:
         archive = backed_up(old, keys)
         before = checksums(archive)
         live.up()
@@ -71,18 +69,18 @@ def a_backup_goes_into_a_live_cluster_under_a_prefix(engine):
                 (into(archive, live, prefix="p" * 8196), 1, "would have more than 8200 bytes"),
                 (into(archive, live, "--only-prefix", "kye"), 1, 'no key that begins with "kye"'),
                 (into(archive + "x", live), 1, "does not exist"),
-                (into(old.group(100)[0].directory, live), 1, "snapshot save --from"),
+                (into(old.host.stop()[1], live), 1, "snapshot save --from"),
                 (into(archive, live, prefix=""), 64, "--in-place"),
                 (into(archive, live)[:-2], 64, "--in-place")):
             code, _, err = live.cli(*arguments)
             require(code == wanted and sentence in err, f"exit {code}: {err}")
-        chunk = os.path.join(archive, "group-101", "0", "0.chunk")
+        chunk = os.path.join(archive, "group-100", "0", "0.chunk")
         with open(chunk, "r+b") as file:
             byte = file.read(61)[60]
             file.seek(60)
             file.write(bytes([byte ^ 1]))
         code, _, err = live.cli(*into(archive, live))
-        require(code == 2 and "group-101/0/0.chunk" in err, f"a damaged backup: exit {code}: {err}")
+        require(code == 2 and "group-100/0/0.chunk" in err, f"a damaged backup: exit {code}: {err}")
         require(live.contents() == before, "a refused restore has written")
 
 
@@ -98,12 +96,11 @@ def acknowledged(progress):
         return json.loads(file.read().split(b"\n", 1)[1])["keys"]
 
 
-@check(["mixed"])
+@check(["rocksdb"])
 def an_interrupted_restore_goes_on(engine):
     keys = {f"key{number}": f"value{number}" for number in range(1000)}
     expected = {PREFIX + key: value for key, value in keys.items()}
-    with Cluster("lmdb", shards=4) as old, Cluster(engine) as live, Cluster("rocksdb", groups=(100,), replicas=1,
-                                                                           controllers=1) as foreign:
+    with one_host("lmdb", shards=4) as old, one_host(engine) as live, one_host("rocksdb") as foreign:
         archive = backed_up(old, keys)
         live.up()
         progress = archive + ".restore-progress"
@@ -137,17 +134,16 @@ def an_interrupted_restore_goes_on(engine):
         require(not os.path.exists(progress), "the progress file is left")
 
 
-@check(["mixed"], slow="it waits until a restore gives up")
+@check(["rocksdb"], slow="it waits until a restore gives up")
 def a_restore_waits_for_a_cluster_that_is_away(engine):
     keys = {f"key{number}": f"value{number}" for number in range(600)}
     expected = {PREFIX + key: value for key, value in keys.items()}
-    with Cluster("rocksdb", shards=4) as old, Cluster(engine) as live:
+    with one_host("rocksdb", shards=4) as old, one_host(engine) as live:
         archive = backed_up(old, keys)
         live.up()
         progress = archive + ".restore-progress"
         process = started(live, into(archive, live, "--rate", "100", "--timeout", "12"))
-        for node in live.group(100) + live.group(101):
-            node.kill()
+        live.host.crash()
         start = time.monotonic()
         _, err = process.communicate(timeout=60)
         require(process.returncode == 69, f"exit {process.returncode}: {err}")
@@ -172,8 +168,8 @@ def a_restore_waits_for_a_cluster_that_is_away(engine):
 
 @check(["rocksdb"])
 def migrated_empty_shard_is_not_reported_missing(engine):
-    with Cluster(engine, replicas=1, controllers=1, shards=4).up() as cluster:
-        for shard, gid in enumerate(cluster.query()["shards"]):
+    with two_groups(engine, shards=4).up() as cluster:
+        for shard, gid in enumerate(cluster.owners()):
             cluster.move(shard, 201 - gid)
         cluster.wait_settled()
         cluster.run("kv", "put", "key", "value")

@@ -13,7 +13,12 @@ import time
 
 from checks import check
 from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
 from restore_checks import checksums, inspect, restore
+
+
+def with_hold(cluster, seconds):
+    return cluster.environment({"FLOTILLA_TIMERS": f"backup-hold={seconds * 1000}"})
 
 
 class Proxy:
@@ -180,10 +185,10 @@ def a_move_goes_on_where_the_connection_broke(engine):
             cluster.put_many(list(keys.items()))
             before = proxy.carried
             cluster.run("controller", "join", f"101={target}")
-            if cluster.query()["shards"] != [101]:
+            if cluster.owners() != [101]:
                 cluster.move(0, 101)
             cluster.wait_settled(120)
-            require(cluster.query()["shards"] == [101], f"the shard is at {cluster.query()['shards']}")
+            require(cluster.owners() == [101], f"the shard is at {cluster.query()['shards']}")
             # Another connection may take a limit, and not reach it.
             require(proxy.cuts >= 1, f"{proxy.cuts} cuts")
             carried = proxy.carried - before
@@ -198,7 +203,7 @@ def live_backup(cluster, out, *more, timeout=120):
 
 @check(["mixed"])
 def a_serving_cluster_is_backed_up_and_moves_wait(engine):
-    with Cluster(engine, shards=8) as old, Cluster("rocksdb", shards=8) as new:
+    with two_groups(engine, shards=8) as old, one_host("rocksdb") as new:
         old.up()
         keys = {f"key{number}": "v" * 1000 for number in range(4000)}
         old.put_many(list(keys.items()))
@@ -206,7 +211,7 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
         with Writers(old, 4, rest=0.02) as writers:
             wait_for("writes", lambda: writers.total() > 20)
             before = list(writers.acknowledged)
-            shards = old.query()["shards"]
+            shards = old.owners()
             target = 101 if shards[0] == 100 else 100
             tool = subprocess.Popen(
                 [PROGRAM, "backup", "create", "--controllers", old.endpoints, "--out", out, "--rate", "400KiB"],
@@ -236,16 +241,13 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
                 if tool.poll() is None:
                     tool.kill()
             during = writers.total()
-            wait_for("the move to go on", lambda: old.query()["shards"][0] == target)
+            wait_for("the move to go on", lambda: old.owners()[0] == target)
             old.wait_settled()
             wait_for("more writes", lambda: writers.total() > during)
         writers.verify()
         verify(old, out)
         require(inspect(old, out)["kind"] == "backup", "it is no backup")
-        code, _, err = restore(out, new.path, new, "rocksdb")
-        require(code == 0, f"restore: exit {code}: {err}")
-        new.start()
-        new.ready()
+        new.up(backup=out)
         contents = new.contents()
         require(all(contents.get(key) == keys[key] for key in keys), "keys are missing in the restored cluster")
         require_acknowledged(contents, before)
@@ -254,18 +256,18 @@ def a_serving_cluster_is_backed_up_and_moves_wait(engine):
 
 @check(["mixed"])
 def a_later_backup_takes_what_has_not_changed_from_an_earlier_one(engine):
-    with Cluster(engine, shards=8).up() as cluster, Cluster("rocksdb", groups=(100,), shards=2) as other:
+    with two_groups(engine, shards=8).up() as cluster, one_host("rocksdb", shards=2) as other:
         keys = {f"key{number}": "v" * 500 for number in range(2000)}
         cluster.put_many(list(keys.items()))
         first, second = (os.path.join(cluster.path, name) for name in ("first", "second"))
         # What is under way ends first.
-        wanted = [101 if gid == 100 else 100 for gid in cluster.query()["shards"]]
+        wanted = [101 if gid == 100 else 100 for gid in cluster.owners()]
         for shard, gid in enumerate(wanted):
             cluster.move(shard, gid)
         code, _, err = live_backup(cluster, first)
         require(code == 0, f"the first: exit {code}: {err}")
         verify(cluster, first)
-        require(not cluster.query()["moves"] and cluster.query()["shards"] == wanted, "a move was given up")
+        require(not cluster.query()["moves"] and cluster.owners() == wanted, "a move was given up")
         require(values(cluster, first) == keys, "contents differ")
         cluster.run("kv", "put", "key7", "changed")
         code, text, err = live_backup(cluster, second, "--since", first, "-w", "json")
@@ -286,33 +288,34 @@ def a_later_backup_takes_what_has_not_changed_from_an_earlier_one(engine):
         require(not os.path.exists(os.path.join(other.path, "no")), "something was left")
 
 
-@check(["mixed"], slow="it waits until a hold of a minute has expired", waits=True)
+@check(["mixed"], waits=True)
 def a_killed_backup_leaves_nothing_that_looks_good_and_moves_go_on(engine):
-    with Cluster(engine, shards=4).up() as cluster:
+    with two_groups(engine, shards=4).up() as cluster:
         cluster.put_many([(f"key{number}", "v" * 1000) for number in range(4000)])
         out = os.path.join(cluster.path, "backup")
         tool = subprocess.Popen(
             [PROGRAM, "backup", "create", "--controllers", cluster.endpoints, "--out", out, "--rate", "200KiB"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=with_hold(cluster, 30))
         wait_for("files", lambda: any(
             name.endswith("chunk") for path, _, names in os.walk(out) for name in names if "/group-" in path))
         hold = cluster.query()["hold"]
-        shards = cluster.query()["shards"]
+        shards = cluster.owners()
         target = 101 if shards[0] == 100 else 100
         tool.kill()
         tool.wait()
         cluster.move(0, target)
-        require(cluster.cli("snapshot", "verify", out)[0] != 0, "what is left verifies as good")
-        require(cluster.cli("snapshot", "inspect", out)[0] != 0, "what is left is taken for an archive")
-        code, _, err = restore(out, os.path.join(cluster.path, "new"), cluster, "rocksdb")
-        require(code != 0, "a cluster was made of it")
         code, _, err = live_backup(cluster, out)
         require(code == 69 and "moves are held already" in err, f"again under the hold: exit {code}: {err}")
-        require(cluster.query()["shards"][0] != target, "the move began under the hold")
+        require(cluster.owners()[0] != target, "the move began under the hold")
         left = hold["untilMs"] / 1000 - time.time()
-        require(0 < left < 61, f"the hold ends in {left} s")
-        wait_for("the hold to expire", lambda: "hold" not in cluster.query(), 120, 1)
-        wait_for("the move", lambda: cluster.query()["shards"][0] == target)
+        require(0 < left < 31, f"the hold ends in {left} s")
+        require(cluster.cli("snapshot", "verify", out)[0] != 0, "what is left verifies as good")
+        require(cluster.cli("snapshot", "inspect", out)[0] != 0, "what is left is taken for an archive")
+        with Cluster() as new:
+            code, _, err = restore(out, new.path, new, "rocksdb")
+        require(code != 0, "a cluster was made of it")
+        wait_for("the hold to expire", lambda: not cluster.probe.config().HasField("hold"))
+        wait_for("the move", lambda: cluster.owners()[0] == target)
         cluster.wait_settled()
         # What is left goes with the next one into the same directory.
         code, _, err = live_backup(cluster, out)
@@ -332,20 +335,20 @@ def a_killed_backup_leaves_nothing_that_looks_good_and_moves_go_on(engine):
         require("hold" not in cluster.query(), "an interrupted backup left its hold")
 
 
-@check(["rocksdb"], slow="it waits until a hold of a minute has expired", waits=True)
+@check(["rocksdb"], waits=True)
 def a_backup_that_lost_its_hold_is_not_sealed(engine):
-    with Cluster(engine, shards=4).up() as cluster:
+    with two_groups(engine, shards=4).up() as cluster:
         cluster.put_many([(f"key{number}", "v" * 1000) for number in range(4000)])
         out = os.path.join(cluster.path, "backup")
         tool = subprocess.Popen(
             [PROGRAM, "backup", "create", "--controllers", cluster.endpoints, "--out", out, "--rate", "200KiB"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+            stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, env=with_hold(cluster, 12))
         wait_for("files", lambda: any(
             name.endswith("chunk") for path, _, names in os.walk(out) for name in names if "/group-" in path))
         try:
             tool.send_signal(signal.SIGSTOP)
-            wait_for("the hold to expire", lambda: "hold" not in cluster.query(), 120, 1)
-            target = 101 if cluster.query()["shards"][0] == 100 else 100
+            wait_for("the hold to expire", lambda: not cluster.probe.config().HasField("hold"))
+            target = 101 if cluster.owners()[0] == 100 else 100
             cluster.move(0, target)
             cluster.wait_settled()
         finally:
@@ -357,21 +360,22 @@ def a_backup_that_lost_its_hold_is_not_sealed(engine):
 
 @check(["mixed"])
 def a_backup_goes_on_when_a_leader_dies(engine):
-    with Cluster(engine, groups=(100,), shards=4).up() as cluster:
+    with ManagedCluster(engine, shards=4).up() as cluster:
         keys = {f"key{number}": "v" * 1000 for number in range(4000)}
         cluster.put_many(list(keys.items()))
         out = os.path.join(cluster.path, "backup")
         leader = cluster.leader(100)
+        number = leader.replica(100).number
         tool = subprocess.Popen(
             [PROGRAM, "backup", "create", "--controllers", cluster.endpoints, "--out", out, "--rate", "1MiB"],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         wait_for("its files", lambda: any(
             name.endswith("chunk") for path, _, names in os.walk(out) for name in names if "/group-" in path))
-        leader.kill()
+        leader.crash()
         said, err = tool.communicate(timeout=120)
         require(tool.returncode == 0, f"backup: exit {tool.returncode}: {err.decode()}")
         require(b"restarting the export of group 100" in err, f"it says nothing: {err.decode()}")
-        require(f"node {leader.number})".encode() not in said.split(b"group 100")[1], f"taken from the dead: {said}")
+        require(f"node {number})".encode() not in said.split(b"group 100")[1], f"taken from the dead: {said}")
         verify(cluster, out)
         contents = values(cluster, out)
         require(all(contents.get(key) == keys[key] for key in keys), "keys are missing")

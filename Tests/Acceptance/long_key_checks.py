@@ -9,13 +9,14 @@ from urllib.parse import quote
 
 from checks import check
 from consistency_checks import filled_cluster, require_healed, run_check
-from dashboard_checks import Dashboard
+from dashboard_checks import HostDashboard
 from full_disk_checks import SLOW
-from harness import MIXED, Cluster, require, wait_for
+from harness import MIXED, require, wait_for
+from managed_cluster import ManagedCluster, one_host
 from redis_checks import Line
 from redis_mode_checks import equal
 from repair_checks import compact, flip_bit, require_repair
-from restore_checks import restore, stop
+from restore_checks import stop
 from small_disks import small_disks
 from watch_checks import watching
 
@@ -25,20 +26,12 @@ NAMES += [f"{number:/>8192}" for number in range(150)]
 EXPECTED = {f"{{db0}}{name}": str(number) for number, name in enumerate(NAMES)}
 LONGEST = "{db0}" + NAMES[-1]
 VICTIM = "victim" + "x" * 8_000
-FLAGS = ["--resp-standalone", "--resp-flush"]
-
-
-def three_engines(order):
-    cluster = Cluster("lmdb", groups=(100, 101, 102), replicas=1, controllers=1, shards=3, resp=FLAGS)
-    for node, engine in zip(cluster.nodes[1:], order, strict=True):
-        node.engine = engine
-    return cluster
 
 
 def verify(cluster):
     scanned = [(pair["key"], pair["value"]) for pair in cluster.json("kv", "scan", "--timeout", "60")]
     require(scanned == sorted(EXPECTED.items()), f"the scan differs; it has {len(scanned)} keys")
-    with Line(cluster.nodes[1].resp_port, 60) as line:
+    with Line(cluster.host.resp_port, 60) as line:
         equal(line.ask("MGET", *NAMES), ("*", *(b"$%d" % number for number in range(len(NAMES)))))
         require(line.ask("RANDOMKEY")[1:].decode() in NAMES, "RANDOMKEY returns an unknown key")
         equal([len(line.ask("KEYS", "*")) - 1, line.ask("EXPIRETIME", NAMES[-1])], [len(NAMES), b":4000000000"])
@@ -46,14 +39,14 @@ def verify(cluster):
 
 @check(["mixed"])
 def long_keys_survive_migration_backup_watch_and_inspection(_):
-    with three_engines(MIXED).up() as cluster, three_engines(["lmdb"] * 3) as restored:
-        with watching(cluster, LONGEST) as watch, Line(cluster.nodes[1].resp_port, 60) as line:
+    with ManagedCluster(replicas=1, shards=3, flags=["--resp-flush"]).up() as cluster, one_host("lmdb") as restored:
+        with watching(cluster, LONGEST) as watch, Line(cluster.host.resp_port, 60) as line:
             line.pipeline(("HSET", NAMES[-1], "a", 1), ("PEXPIRE", NAMES[-1], 1))
             require(b"1 to 8200 bytes" in line.ask("SET", "k" * 8_200, "v"), "an oversized key must name the limit")
             writes = [("SET", name, number, "EXAT", 4_000_000_000) for number, name in enumerate(NAMES)]
             equal(set(line.pipeline(*writes)), {b"+OK"})
             for _ in range(3):
-                for shard, gid in enumerate(cluster.query()["shards"]):
+                for shard, gid in enumerate(cluster.owners()):
                     cluster.move(shard, 100 + (gid - 99) % 3)
                 cluster.wait_settled()
                 verify(cluster)
@@ -63,14 +56,14 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
         with watching(cluster, "--prefix", "", "--from", token) as watch:
             resumed = [event["key"] for event in watch.events(len(NAMES) - 100)]
             require(resumed == sorted(EXPECTED)[100:], "a listing must resume after a long key")
-        with Dashboard(cluster.endpoints) as dashboard:
+        with HostDashboard(cluster.host) as dashboard:
             dashboard.wait("the keys", lambda state: state["metrics"]["totalKeys"] > 0, 60)
             equal(dashboard.get(f"/api/keys/get?key={quote(LONGEST, safe='')}")["value"], EXPECTED[LONGEST])
         cluster.run("kv", "import", "-", stdin=cluster.run("kv", "export"))
 
         archive = f"{cluster.path}/archive"
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", archive)
-        for node in cluster.nodes[1:]:
+        for node in cluster.hosts:
             with Line(node.resp_port, 60) as line:
                 line.pipeline(*writes)
                 equal(len(line.ask("SCAN", 0, "COUNT", 1_000, "TYPE", "string")[2]) - 1, len(NAMES))
@@ -78,12 +71,9 @@ def long_keys_survive_migration_backup_watch_and_inspection(_):
                 equal(line.ask("SUBSCRIBE", f"__keyspace@0__:{NAMES[-1]}")[-1], b":1")
         stop(cluster.nodes)
         equal(cluster.run("snapshot", "get", archive, LONGEST).strip(), EXPECTED[LONGEST].encode())
-        equal(restore(archive, restored.path, restored, "lmdb")[0], 0)
-        restored.start()
-        restored.ready()
+        restored.up(backup=archive)
         verify(restored)
-        stop(restored.nodes)
-        directories = [node.directory for node in restored.nodes[1:]]
+        directories = restored.host.stop()[1:]
         for path in [archive, *directories]:
             equal(cluster.json("snapshot", "verify", path)["verdict"], "good" if path == archive else "unsealed")
         listed = b"".join(cluster.run("snapshot", "keys", path) for path in directories).decode().split()

@@ -83,7 +83,7 @@ def whatever_is_lost_in_a_move_it_ends_with_one_owner_and_all_writes(engine):
                     lose(cluster, source, target)
                     met[step] += was_found
                     cluster.wait_settled(60)
-                    owner = cluster.query()["shards"][0]
+                    owner = cluster.owners()[0]
                     require(owner in (source, target), f"{name} while {step}: the shard is at {owner}")
                     wait_for(f"group {owner} alone to have it, after {name} while {step}", lambda: holders(cluster) == {owner}, 30)
                     before = writers.total()

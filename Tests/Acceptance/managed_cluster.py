@@ -4,7 +4,9 @@ import os
 import random
 import signal
 import subprocess
+from pathlib import Path
 
+import harness
 from harness import MIXED, PROGRAM, Cluster, Failure, Node, ports_below_the_systems, reserve, wait_for
 
 
@@ -15,6 +17,17 @@ def free_range():
         if base % 1000 >= 500 and all(reserve(port) for port in range(base, base + 100)):
             return base
     raise Failure("no free ports")
+
+
+class Replica:
+    """A running child process of a host."""
+
+    def __init__(self, pid, flags):
+        self.pid, self.address, self.directory = pid, flags["--listen"], flags["--db"]
+        self.gid, self.number = int(flags.get("--gid", 0)), int(flags["--id"])
+
+    def signal(self, number):
+        os.kill(self.pid, number)
 
 
 class Host(Node):
@@ -37,11 +50,21 @@ class Host(Node):
         engine = engine or self.engine
         return ["start", "--data-dir", self.directory, "--listen", self.address, "--join", self.cluster.join,
                 "--cache-size", "96", *(["--engine", engine] if engine else []), *self.cluster.node_options,
-                *self.flags]
+                *([] if self.cluster.server else harness.node_flags), *self.flags]
 
     def children(self):
         found = subprocess.run(["ps", "-o", "pid=", "--ppid", str(self.process.pid)], capture_output=True, check=False)
         return [int(pid) for pid in found.stdout.split()]
+
+    def replica(self, gid):
+        """The host's running replica of this group, or None."""
+        for pid in self.children() if self.process else []:
+            words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+            if "serve" in words:
+                replica = Replica(pid, dict(word.split("=", 1) for word in words if "=" in word))
+                if replica.gid == gid:
+                    return replica
+        return None
 
     def crash(self):
         """Kills the supervisor and its replicas, like a power cut."""
@@ -50,6 +73,11 @@ class Host(Node):
             for pid in self.children():
                 os.kill(pid, signal.SIGKILL)
         self.kill()
+
+    def stop(self):
+        """Stops the host gracefully. Returns the directories of its replicas, with the controller's first."""
+        self.kill(signal.SIGTERM)
+        return [os.path.join(self.directory, "replicas", name) for name in self.replicas()]
 
     def refusal(self, *flags):
         """Starts the host in the foreground, and returns its exit code and log."""
@@ -61,14 +89,46 @@ class Host(Node):
 
 
 class ManagedCluster(Cluster):
-    """Use it as `with ManagedCluster() as cluster: cluster.init()`."""
+    """Use it as `with ManagedCluster().up() as cluster`, or call `init` inside the block.
 
-    def __init__(self, engine="mixed", hosts=3, secure=False):
-        super().__init__(groups=(), controllers=0, secure=secure)
+    There is one shard group, 100, unless there are more hosts than replicas. Then there is one for each host, up to the
+    number of shards."""
+
+    def __init__(self, engine="mixed", hosts=3, secure=False, replicas=None, shards=8, mode="standalone", flags=()):
+        super().__init__(groups=(), controllers=0, shards=shards, secure=secure)
+        self.node_options += flags
+        self.settings = ["--replicas", str(replicas or min(hosts, 3)), "--resp-mode", mode]
         self.engine, self.hosts = engine, self.nodes
         for _ in range(hosts):
             self.add_host()
         self.join = self.endpoints
+
+    @property
+    def host(self):
+        return self.hosts[0]
+
+    def group(self, gid):
+        """The running hosts with a replica of this group."""
+        return [host for host in self.hosts if host.replica(gid)]
+
+    def kill_leader(self, gid):
+        """Kills only the leading replica. Its host keeps its clients, and restarts the replica."""
+        self.leader(gid).replica(gid).signal(signal.SIGKILL)
+
+    def up(self, environment=None, backup=None):
+        """Creates the cluster, empty or from a backup, and waits until every host serves."""
+        try:
+            self.init(*self.settings, *(["--from", backup] if backup else []), environment=environment)
+            self.wait_placed()
+            self.ready()
+        except BaseException as error:
+            self.__exit__(type(error), error, None)
+            raise
+        return self
+
+    def ready(self):
+        self.wait_settled()
+        wait_for("ready hosts", lambda: all(self.probe.is_ready(host.address) for host in self.hosts if host.process))
 
     def add_host(self, *flags):
         number = len(self.hosts)
@@ -87,7 +147,7 @@ class ManagedCluster(Cluster):
     def wait_placed(self, condition=lambda hosts: True, seconds=120):
         """Waits until placement is complete and the condition holds for the hosts, which it returns by address."""
         def probe():
-            overview = self.overview()
+            overview = self.probe.hosts()["overview"]
             hosts = {host["address"]: host for host in overview["hosts"]}
             if overview["activities"] or not overview["ready"] or not condition(hosts):
                 raise Failure(overview["activities"] or hosts)
@@ -98,3 +158,13 @@ class ManagedCluster(Cluster):
         for host in self.hosts:
             host.crash()
         super().__exit__(kind, value, trace)
+
+
+def one_host(engine, **options):
+    """The fixture for checks whose subject is not replication."""
+    return ManagedCluster(engine, hosts=1, **options)
+
+
+def two_groups(engine, replicas=1, shards=2, **options):
+    """The groups 100 and 101, on as few hosts as the planner needs for them."""
+    return ManagedCluster(engine, hosts=replicas + 1, replicas=replicas, shards=shards, **options)

@@ -33,7 +33,7 @@ def has_ended(pid):
         return True
 
 
-@check([*MIXED, "mixed"], alone="20 processes cannot keep their leaders on a fraction of a core")
+@check([*MIXED, "mixed"], alone="20 processes need more than a fraction of a core")
 def managed_hosts_grow_heal_drain_and_convert_under_writers(engine):
     with ManagedCluster(engine) as cluster:
         cluster.init("--replace-after", "8", "--shards", "5")
@@ -45,7 +45,7 @@ def managed_hosts_grow_heal_drain_and_convert_under_writers(engine):
             cluster.start()
             cluster.wait_placed(lambda hosts: [
                 sum(replica["groupId"] != 0 for replica in host["replicas"]) for host in hosts.values()] == [3] * 5)
-            require(len(set(cluster.query()["shards"])) == 5, "the shards are not spread")
+            require(len(set(cluster.owners())) == 5, "the shards are not spread")
 
             first.crash()
             cluster.wait_placed(lambda hosts: not hosts[first.address]["replicas"])
@@ -110,7 +110,7 @@ def managed_hosts_rebuild_damaged_directories_and_refuse_copies(engine):
 
 
 @check(["rocksdb"])
-def managed_single_host_converts_while_serving_and_refuses_another_cluster(engine):
+def readme_host_converts_its_engine_while_serving_and_refuses_another_cluster(engine):
     with ManagedCluster(engine, hosts=1) as cluster, ManagedCluster(engine, hosts=1) as other:
         for each in (cluster, other):
             each.init("--replicas", "1")
@@ -142,7 +142,7 @@ def managed_hosts_adopt_a_cluster_while_it_serves(engine):
             wait_for("writes without the old nodes", lambda: writers.total() > before + 6)
         writers.verify()
         require_pairs(cluster)
-        require(set(cluster.query()["shards"]) == {100, 101}, "the groups must keep their shards")
+        require(set(cluster.owners()) == {100, 101}, "the groups must keep their shards")
 
 
 @check(["rocksdb"])

@@ -14,7 +14,7 @@ from abort_checks import all_at
 from checks import check
 from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, preloaded, require, wait_for
 from overload_checks import ask
-from redis_checks import NO_ELECTIONS, Line
+from redis_checks import Line
 
 # Each sync takes 10 ms more, and none ends while there is a file at CHECK_STALL.
 SLOW_DISK = """
@@ -50,7 +50,7 @@ def a_move_converges_under_writers_at_full_rate(engine):
             require(memory < 768, f"{node.directory} holds {memory} MiB")
 
 
-@check(["lmdb"], alone=NO_ELECTIONS)
+@check(["lmdb"], alone="it tests the default election timeout")
 def a_stall_of_all_disks_is_waited_out(engine):
     """For longer than an election timeout, as when they are one disk that somebody else writes much to."""
     with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=True) as cluster:
@@ -66,7 +66,7 @@ def a_stall_of_all_disks_is_waited_out(engine):
             require(line.ask("SLOWLOG", "GET", "1")[1][4] == ("*", b"$INCR", b"$count"), "it isn't among the slow commands")
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"], alone="it tests the default election timeout")
 def a_leader_whose_disk_alone_stalls_hands_over(engine):
     with Cluster(engine, groups=(100,), controllers=1, shards=1) as cluster:
         slow = preloaded(cluster.path, SLOW_DISK.replace("do usleep(10000); while (stall && access(stall, F_OK) == 0);",
@@ -99,7 +99,7 @@ def a_leader_whose_disk_alone_stalls_hands_over(engine):
 @check(["rocksdb", "lmdb"])
 def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
     with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"}) as cluster:
-        target = 201 - cluster.query()["shards"][0]
+        target = 201 - cluster.owners()[0]
         member = cluster.group(target)[0]
         keys = {f"key{number}": random.Random(number).randbytes(50_000).hex() for number in range(100)}
         cluster.put_many(list(keys.items()))
@@ -127,7 +127,7 @@ def members_of_several_engines_share_an_export(engine):
             node.arguments = lambda words=node.arguments() + ["--http-port", str(port)]: words
         late.start({"FLOTILLA_FAILPOINTS": "before-fetch=2500,piece-fetched=1000"})
         cluster.up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"})
-        require(cluster.query()["shards"] == [100], "the shard begins at the target")
+        require(cluster.owners() == [100], "the shard begins at the target")
         cluster.put_many([(f"key{number}", random.Random(number).randbytes(50_000).hex()) for number in range(100)])
 
         def heard(port):
@@ -148,7 +148,7 @@ def members_of_several_engines_share_an_export(engine):
 @check(["rocksdb"])
 def a_move_under_way_shows_in_the_status_of_its_target(engine):
     with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=2000"}) as cluster:
-        source = cluster.query()["shards"][0]
+        source = cluster.owners()[0]
         target = 101 if source == 100 else 100
         said = cluster.run("controller", "join", f"{target}={cluster.addresses[target][0]}").decode()
         require(f"group {target} has joined already" in said, f"a repeated join says {said!r}")
@@ -179,7 +179,7 @@ def make_lead(cluster, node, environment=None):
     helper.start()
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def a_slow_leader_of_the_target_passes_its_office_on(engine):
     with Cluster(engine, controllers=1, shards=1).up() as cluster:
         all_at(cluster, 100)
@@ -189,19 +189,19 @@ def a_slow_leader_of_the_target_passes_its_office_on(engine):
         make_lead(cluster, slow, {"FLOTILLA_FAILPOINTS": "before-fetch=600000"})
         cluster.wait_replicas_agree(101)
         cluster.move(0, 101)
-        wait_for("the shard", lambda: cluster.query()["shards"] == [101], 120)
+        wait_for("the shard", lambda: cluster.owners() == [101], 120)
         require("transferring leadership" in slow.log_text(), "it has lost its office otherwise")
         require(cluster.contents() == keys, "contents differ")
 
 
-@check(["sqlite"], alone=NO_ELECTIONS)
+@check(["sqlite"])
 def a_source_that_has_lost_a_row_keeps_its_copy_until_that_member_is_stopped(engine):
     with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "before-collect=600000"}) as cluster:
-        require(cluster.query()["shards"] == [100], "the shard begins at the target")
+        require(cluster.owners() == [100], "the shard begins at the target")
         keys = {f"key{number}": f"value{number}" for number in range(60)}
         cluster.put_many(list(keys.items()))
         cluster.move(0, 101)
-        wait_for("the activation", lambda: cluster.query()["shards"] == [101])
+        wait_for("the activation", lambda: cluster.owners() == [101])
         cluster.wait_replicas_agree(100)
         damaged = cluster.group(100)[0]
         damaged.kill(signal.SIGTERM)
@@ -234,7 +234,7 @@ def a_hung_member_of_the_target_holds_no_move_up_and_catches_up(engine):
             try:
                 for shard in (0, 1):
                     cluster.move(shard, 101)
-                wait_for("the shards to arrive", lambda: cluster.query()["shards"] == [101, 101])
+                wait_for("the shards to arrive", lambda: cluster.owners() == [101, 101])
             finally:
                 hung.signal(signal.SIGCONT)
             cluster.wait_settled()
@@ -246,7 +246,7 @@ def a_hung_member_of_the_target_holds_no_move_up_and_catches_up(engine):
 def a_member_that_hangs_through_a_whole_move_needs_no_snapshot(engine):
     """It has a copy that is out of date, and the source has none any more."""
     with Cluster(engine, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "before-freeze=3000"}) as cluster:
-        target = 201 - cluster.query()["shards"][0]
+        target = 201 - cluster.owners()[0]
         keys = {f"key{number}": "x" * 1000 for number in range(100)}
         cluster.put_many(list(keys.items()))
         leader = cluster.leader(target)
@@ -270,7 +270,7 @@ def a_member_that_hangs_through_a_whole_move_needs_no_snapshot(engine):
 def a_client_in_use_hears_of_a_new_map_without_asking(engine):
     """Nobody who could tell it is left when it next asks for the shard."""
     with Cluster(engine, replicas=1, controllers=1, shards=1).up() as cluster:
-        source = cluster.query()["shards"][0]
+        source = cluster.owners()[0]
         with subprocess.Popen([PROGRAM, "kv", "batch", "--endpoints", cluster.endpoints], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, text=True) as client:
             def put():
@@ -308,10 +308,10 @@ def a_move_to_a_full_disk_ends_by_itself_and_arrives_once_there_is_room(engine):
             cluster.move(0, 101)
             cluster.run("kv", "put", "meanwhile", "served")
             cluster.wait_settled(120)
-            require(cluster.query()["shards"] == [100], "the shard is where there is no room for it")
+            require(cluster.owners() == [100], "the shard is where there is no room for it")
             os.remove(ballast)
             all_at(cluster, 101)
-            require(cluster.query()["shards"] == [101], "the shard has not arrived")
+            require(cluster.owners() == [101], "the shard has not arrived")
             require(cluster.contents() == keys | {"meanwhile": "served"}, "contents differ")
         finally:
             target.kill()

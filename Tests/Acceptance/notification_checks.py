@@ -2,10 +2,10 @@
 
 import select
 
-from auth_cluster import AuthCluster, Redis
+from auth_cluster import Redis, SecureHosts
 from checks import check
 from harness import Cluster, require, wait_for
-from managed_cluster import ManagedCluster
+from managed_cluster import ManagedCluster, two_groups
 from redis_checks import Line, redis_server
 from redis_mode_checks import array, equal
 
@@ -79,8 +79,8 @@ def transcript(subscriber_port, writer_port):
 
 @check(["rocksdb"])
 def keyspace_notifications_match_redis(engine):
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone", "--resp-flush"]).up() as cluster:
-        near, far = (node.resp_port for node in cluster.nodes[1:])
+    with two_groups(engine, flags=["--resp-flush"]).up() as cluster:
+        near, far = (host.resp_port for host in cluster.hosts)
         with redis_server(cluster.path) as port:
             for found, expected in zip(transcript(far, near), transcript(port, port), strict=True):
                 equal(found, expected)
@@ -131,7 +131,7 @@ def keyspace_notifications_reach_every_gateway(engine):
 
 @check(["rocksdb"])
 def keyspace_notifications_follow_permissions(engine):
-    with AuthCluster(engine, resp=["--resp-proxy"]).up() as cluster:
+    with SecureHosts(engine, mode="proxy").up() as cluster:
         cluster.add_user("app", "--read", "a", "--read", "b")
         cluster.enable()
         app, admin = Redis(cluster, "app"), Redis(cluster, "admin")

@@ -122,7 +122,7 @@ def package_metrics_alerts_and_panels_pass_promtool(engine):
         # Some metrics exist only during a migration, and this one cannot finish.
         for node in cluster.group(101):
             node.kill()
-        cluster.move(cluster.query()["shards"].index(101), 100)
+        cluster.move(cluster.owners().index(101), 100)
 
         panels = json.loads((DEPLOY / "grafana/flotilla.json").read_text())["panels"]
         rules = [

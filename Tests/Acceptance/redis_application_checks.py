@@ -9,7 +9,8 @@ import sys
 from pathlib import Path
 
 from checks import check
-from harness import ROOT, Cluster, require, wait_for
+from harness import ROOT, require, wait_for
+from managed_cluster import two_groups
 from redis_delivery_checks import restart
 from redis_mode_checks import follower_of
 
@@ -43,10 +44,10 @@ def started(words, log, **options):
 
 
 def run_application(name, engine, count=2000):
-    """Restarts each node, kills the leader and migrates the database while jobs run. Returns a summary."""
-    with Cluster(engine, controllers=1, resp=["--resp-standalone", "--resp-flush"]).up() as cluster:
+    """Restarts each host, kills the leader and migrates the database while jobs run. Returns a summary."""
+    with two_groups(engine, replicas=3, flags=["--resp-flush"]).up() as cluster:
         shard = binascii.crc_hqx(b"db0", 0) % 16384 * cluster.shards // 16384
-        source = cluster.query()["shards"][shard]
+        source = cluster.owners()[shard]
         survivor, path = follower_of(cluster, source), Path(cluster.path)
         url, done, acknowledged = f"redis://127.0.0.1:{survivor.resp_port}", path / "done", path / "acknowledged"
         environment = {**os.environ, "APP": name, "REDIS_URL": url, "RQ_REDIS_URL": url, "DONE_FILE": str(done)}
@@ -77,9 +78,9 @@ def run_application(name, engine, count=2000):
             victim = cluster.leader(source)
             if victim is survivor:
                 victim = follower_of(cluster, source)
-                cluster.run("group", "transfer-leader", "--gid", str(source), "--to", str(victim.number))
+                cluster.run("group", "transfer-leader", "--gid", str(source), "--to", victim.replica(source).address)
             enqueue(6)
-            victim.kill()
+            victim.crash()
             cluster.leader(source)
             enqueue(7)
             cluster.move(shard, 201 - source)

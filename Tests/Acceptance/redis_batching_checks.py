@@ -1,7 +1,8 @@
 """Woken clients, scripts and publications share commits and keep their order. Ranks survive a restart."""
 
 from checks import check
-from harness import Cluster, require
+from harness import require
+from managed_cluster import ManagedCluster
 from redis_blocking_checks import block
 from redis_checks import Line
 from redis_mode_checks import array, equal, follower_of
@@ -11,14 +12,14 @@ SCRIPT = "local n = redis.call('incr', KEYS[1]); redis.call('publish', 'c', n); 
 
 @check(["mixed"])
 def redis_batches_keep_their_order(engine):
-    with Cluster(engine, groups=(100,), controllers=1, resp=["--resp-standalone"]).up() as cluster:
+    with ManagedCluster(engine).up() as cluster:
         follower = follower_of(cluster, 100)
         line, subscriber = Line(follower.resp_port, 60), Line(follower.resp_port, 60)
 
         def entries():
             return max(row["commitIndex"] for row in cluster.status(100))
 
-        workers = [block(cluster.group(100)[0], "BLPOP jobs 0") for _ in range(60)]
+        workers = [block(cluster.host, "BLPOP jobs 0") for _ in range(60)]
         before = entries()
         line.ask("RPUSH", "jobs", *range(60))
         equal([worker.answer() for worker in workers], [array("jobs", str(job)) for job in range(60)])
@@ -34,11 +35,12 @@ def redis_batches_keep_their_order(engine):
         line.ask("ZADD", "z", *(word for n in range(6_000) for word in (n, n)))
         line.ask("SADD", "s", *"abc")
         line.pipeline(*(words for n in range(100) for words in (("SADD", "s", n), ("SPOP", "s"))))
-        for node in cluster.group(100):
-            node.kill()
+        for node in cluster.hosts:
+            node.crash()
             node.start()
+        cluster.ready()
         cluster.wait_replicas_agree(100)
-        for node in cluster.group(100):
+        for node in cluster.hosts:
             replies = Line(node.resp_port, 60).pipeline(
                 ("READONLY",), ("ZRANK", "z", 3_333), ("ZRANGE", "z", 2_500, 2_500), ("SINTERCARD", 1, "s"))
             equal(replies, [b"+OK", b":3333", array("2500"), b":3"])

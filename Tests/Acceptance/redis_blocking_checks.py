@@ -4,10 +4,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
-from harness import Cluster, require, wait_for
+from harness import require, wait_for
+from managed_cluster import two_groups
 from placement_checks import shard_of
 from redis_checks import Line
-from redis_mode_checks import array, equal, follower_of
+from redis_mode_checks import array, equal
 
 ENTRY = ("*", ("*", b"$s", ("*", ("*", b"$2-0", array("f", "v")))))
 
@@ -39,8 +40,8 @@ def block(node, command):
 
 @check(["rocksdb"])
 def redis_blocking_commands_are_woken(engine):
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster:
-        nodes = cluster.nodes[1:]
+    with two_groups(engine).up() as cluster:
+        nodes = cluster.hosts
         writer = Line(nodes[0].resp_port)
         for number, (command, writes, reply) in enumerate(CASES):
             line = block(nodes[number % 2], command)
@@ -79,11 +80,12 @@ def redis_blocking_commands_are_woken(engine):
 
 @check(["rocksdb"])
 def redis_blocking_pops_survive_failover_and_migration(engine):
-    with Cluster(engine, controllers=1, resp=["--resp-standalone"]).up() as cluster, ThreadPoolExecutor(4) as pool:
+    with two_groups(engine, replicas=3).up() as cluster, ThreadPoolExecutor(4) as pool:
         shard = shard_of("db0", cluster.shards)
-        source = cluster.query()["shards"][shard]
+        source = cluster.owners()[shard]
         target = 201 - source
-        leader, nodes = cluster.leader(source), [follower_of(cluster, source), follower_of(cluster, target)]
+        leader = cluster.leader(source)
+        nodes = [host for host in cluster.hosts if host is not leader][:2]
         patient = []
         for node in nodes * 2:
             patient.append(block(node, "BLPOP fair 0"))
@@ -103,7 +105,7 @@ def redis_blocking_pops_survive_failover_and_migration(engine):
                 pushed = writer.ask("RPUSH", "jobs", *(f"{job:2000}" for job in range(start, start + 10)))
                 require(pushed.startswith(b":"), f"RPUSH returned {pushed}")
                 if start == 100:
-                    leader.kill()
+                    leader.crash()
                     writer.ask("RPUSH", "fair", 0)
                 elif start == 200:
                     cluster.move(shard, target)

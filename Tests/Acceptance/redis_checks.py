@@ -14,12 +14,12 @@ import urllib.request
 
 from abort_checks import all_at
 from checks import check
-from dashboard_checks import Dashboard, nodes_of
+from dashboard_checks import Dashboard
 from engine_checks import OTHER
 from harness import ROOT, Cluster, free_ports, require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
+from placement_checks import shard_of
 from restore_checks import back_up, restore, stop as stop_nodes
-
-NO_ELECTIONS = "beside others a leader may lose its office for want of processors or of the disk, which its clients hear of"
 
 
 class Line:
@@ -624,12 +624,14 @@ def redis_clients_hear_what_redis_says(engine):
                 require(answers == expected, f"a pipeline was answered {answers}, not {expected}")
 
 
-@check(["mixed"], alone=NO_ELECTIONS)
+@check(["mixed"])
 def redis_clients_hear_what_redis_says_from_three_engines_that_agree(engine):
-    with (Cluster(engine, groups=(100,), controllers=1, resp=["--resp-flush"]).up() as cluster, redis_server(cluster.path) as port,
-          Line(port) as theirs, Line(cluster.leader(100).resp_port) as ours):
-        # WAIT counts replicas, and Redis has none. In the second part all keys go.
-        for part in re.sub(r"WAIT (0|-1) 0\n", "", DIALOGUE).partition("KEYS *\n"):
+    with (ManagedCluster(engine, flags=["--resp-flush"]).up() as cluster, redis_server(cluster.path, clustered=False) as port,
+          Line(port) as theirs, Line(cluster.host.resp_port) as ours):
+        # WAIT counts replicas, and Redis has none. A standalone Redis refuses the commands of cluster mode.
+        dialogue = re.sub(r"(?m)^(WAIT (0|-1) 0|ASKING|READONLY|READWRITE|CLUSTER.*)\n", "", DIALOGUE)
+        # In the second part all keys go.
+        for part in dialogue.partition("KEYS *\n"):
             different = differences(theirs, ours, part)
             require(not different, "; ".join(different[:12]))
             cluster.wait_replicas_agree(100)
@@ -637,11 +639,11 @@ def redis_clients_hear_what_redis_says_from_three_engines_that_agree(engine):
 
 @check(["rocksdb"])
 def redis_clients_are_asked_for_the_password_as_redis_does_and_nobody_sees_it(engine):
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=True) as cluster:
+    with one_host(engine) as cluster:
         with open(os.open(os.path.join(cluster.path, "password"), os.O_CREAT | os.O_WRONLY, 0o600), "w") as file:
             file.write("sesame\n")
-        cluster.resp_options = ["--resp-password-file", os.path.join(cluster.path, "password")]
-        node = cluster.up().group(100)[0]
+        cluster.node_options = ["--resp-password-file", os.path.join(cluster.path, "password")]
+        node = cluster.up().host
         with redis_server(cluster.path, password="sesame") as port, Line(port) as theirs, Line(node.resp_port) as ours:
             for text in GUARDED.split("\n"):
                 answers = [line.ask(*words(text)) for line in (theirs, ours)]
@@ -728,9 +730,9 @@ def can_connect(port):
 @check(["rocksdb"])
 def redis_clients_that_take_nothing_shut_nobody_out(engine):
     """They ask for four times what the node may hold, and read none of it."""
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--memory-budget", "256"]).up() as cluster:
+    with one_host(engine, mode="proxy", flags=["--memory-budget", "256"]).up() as cluster:
         cluster.run("kv", "put", "large", "-", stdin=os.urandom(8 << 20))
-        node = cluster.group(100)[0]
+        node = cluster.host
         greedy = [Line(node.resp_port) for _ in range(8)]
         for line in greedy:
             line.socket.sendall(b"GET large\r\n" * 16)
@@ -751,10 +753,10 @@ def redis_clients_that_take_nothing_shut_nobody_out(engine):
 def what_redis_clients_leave_with_a_node_stays_within_its_budget(engine):
     """Twice the budget or more of each: transactions that never end, a byte behind a large command, writes for a group that is gone."""
     large = b"$8000000\r\n" + bytes(8_000_000) + b"\r\n"
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy", "--memory-budget", "256"]).up() as cluster:
-        owner = cluster.query()["shards"][0]
+    with two_groups(engine, mode="proxy", flags=["--memory-budget", "256"]).up() as cluster:
+        owner = cluster.owners()[shard_of("k", 2)]
         node = cluster.group(101 if owner == 100 else 100)[0]
-        cluster.group(owner)[0].kill()
+        cluster.group(owner)[0].crash()
         for speech in (b"MULTI\r\n" + (b"SET k " + b"x" * 60_000 + b"\r\n") * 260, b"*2\r\n$6\r\nSELECT\r\n" + large + b"*",
                        b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n" + large):
             with contextlib.ExitStack() as lines:
@@ -775,8 +777,8 @@ def idle_redis_clients_take_little(engine):
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     clients = []
     try:
-        with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=True).up() as cluster:
-            node = cluster.group(100)[0]
+        with one_host(engine).up() as cluster:
+            node = cluster.host
 
             def memory():
                 with open(f"/proc/{node.process.pid}/status") as status:
@@ -803,7 +805,7 @@ def a_keys_end_survives_move_conversion_and_restore(engine):
     end, shape = 4_000_000_000_123, dict(replicas=1, controllers=1, shards=1, resp=True)
 
     def owner(cluster):
-        return cluster.group(cluster.query()["shards"][0])[0]
+        return cluster.group(cluster.owners()[0])[0]
 
     def ask(cluster, *command):
         with Line(owner(cluster).resp_port) as line:
@@ -834,7 +836,7 @@ def redis_commands_are_counted_for_prometheus(engine):
         ports = dict(zip((100, 101), free_ports(2)))
         for gid, port in ports.items():
             cluster.group(gid)[0].arguments = lambda words=cluster.group(gid)[0].arguments() + ["--http-port", str(port)]: words
-        owner = cluster.up().query()["shards"][0]
+        owner = cluster.up().owners()[0]
         for gid, port in ports.items():
             said_after(gets(*"kkkkk") + b"PING\r\n", cluster.group(gid)[0].resp_port)
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
@@ -847,14 +849,14 @@ def redis_commands_are_counted_for_prometheus(engine):
 @check(["rocksdb"])
 def the_hottest_keys_are_named(engine):
     """Among 2,000 keys that are read now and then, the two that are asked for all the time."""
-    with Cluster(engine, groups=(100, 101), replicas=1, controllers=1, resp=["--resp-proxy"]).up() as cluster:
+    with two_groups(engine, mode="proxy").up() as cluster:
         stop = threading.Event()
 
         def ask(number):
             import redis
             client = redis.Redis(port=cluster.group(100 + number % 2)[0].resp_port)
             turn = 0
-            while not stop.is_set():
+            while not stop.wait(0.002):
                 turn += 1
                 with client.pipeline(transaction=False) as pipe:
                     for _ in range(20):
@@ -874,11 +876,10 @@ def the_hottest_keys_are_named(engine):
             require(rows["visits"]["writesPerSecond"] > rows["visits"]["readsPerSecond"], f"{rows['visits']}")
             require(len(rows) < 40, f"{len(rows)} keys are called hot")
             with Dashboard(cluster.endpoints) as dashboard:
-                # The controller serves none, each group one of them.
-                dashboard.wait("Redis' clients", lambda state: [
-                    node["redis"] and node["redis"]["connections"] >= 1 and node["redis"]["commandsPerSecond"] > 20
-                    and any(command["p99Ms"] > 0 for command in node["redis"]["commands"])
-                    for node in nodes_of(state)] == [None, True, True])
+                dashboard.wait("the Redis clients of both hosts", lambda state: [
+                    redis["connections"] >= 1 and redis["commandsPerSecond"] > 20
+                    and any(command["p99Ms"] > 0 for command in redis["commands"])
+                    for redis in state["topology"]["redisByHost"].values()] == [True, True])
         finally:
             stop.set()
             for thread in threads:

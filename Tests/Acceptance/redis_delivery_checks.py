@@ -1,6 +1,5 @@
 """Replies and popped elements through graceful stops, vanished clients and a damaged leader."""
 
-import binascii
 import contextlib
 import itertools
 import signal
@@ -14,7 +13,8 @@ from functools import partial
 from pathlib import Path
 
 from checks import check
-from harness import MIXED, Cluster, free_ports, require, wait_for
+from harness import MIXED, Cluster, require, wait_for
+from managed_cluster import ManagedCluster, one_host
 from lost_rows import delete_key
 from redis_blocking_checks import block, blocked_count
 from redis_checks import Line
@@ -47,12 +47,14 @@ def restart(cluster, node):
 
 @check(["mixed"])
 def rolling_restart_loses_no_job(engine):
-    with one_group(engine).up() as cluster, ThreadPoolExecutor(15) as pool:
-        nodes, numbers = cluster.group(100), itertools.count()
+    with ManagedCluster(engine).up() as cluster, ThreadPoolExecutor(15) as pool:
+        nodes, numbers = cluster.hosts, itertools.count()
         pushed, popped = set(), []
         produced, consumed = threading.Event(), threading.Event()
 
         def produce(line):
+            # Unthrottled producers would take the processors from the restarting host.
+            time.sleep(0.005)
             job = b"%d" % next(numbers)
             if is_pushed := line.ask("LPUSH", "q", job)[:1] == b":":
                 pushed.add(b"$" + job)
@@ -112,7 +114,7 @@ def pops_of_clients_that_gave_up_are_requeued(engine):
 
 @check(["mixed"], waits=True)
 def requeue_works_over_tls_and_after_revocation(engine):
-    with one_group(engine, secure=True).up() as cluster:
+    with ManagedCluster(engine, secure=True).up() as cluster:
         for user in ("admin", "worker"):
             cluster.run("user", "add", user, "--role", "admin", "--no-password")
         cluster.run("auth", "enable")
@@ -124,14 +126,14 @@ def requeue_works_over_tls_and_after_revocation(engine):
         )
         equal([line.ask("RPUSH", "q", "job") for line in lines][-1], b":10")
         for node in followers:
-            node.signal(signal.SIGSTOP)
+            node.replica(100).signal(signal.SIGSTOP)
         for line in lines:
             line.send("BRPOP", "q", 1)
             disconnect(line)
         cluster.cli("user", "remove", "worker")
         time.sleep(2)
         for node in followers:
-            node.signal(signal.SIGCONT)
+            node.replica(100).signal(signal.SIGCONT)
         cluster.ready()
         followers[0].kill(signal.SIGTERM)
         wait_for("the requeues", lambda: equal(admin.ask("LLEN", "q"), b":10") is None, 30)
@@ -139,8 +141,8 @@ def requeue_works_over_tls_and_after_revocation(engine):
 
 @check(["rocksdb"])
 def closed_connections_finish_writes_and_take_no_job(engine):
-    with one_group(engine, replicas=1).up() as cluster:
-        node = cluster.group(100)[0]
+    with one_host(engine).up() as cluster:
+        node = cluster.host
         with socket.create_connection(("127.0.0.1", node.resp_port)) as sender:
             sender.sendall(b"PUBLISH news x\r\nRPUSH jobs x\r\n" * 10)
         wait_for_reply(node, "LLEN jobs", b":10")
@@ -167,18 +169,16 @@ def status_of(url):
 
 
 @check(["rocksdb"])
-def stopping_node_fails_readiness_and_delivers_replies(engine):
-    cluster, (port,) = one_group(engine, replicas=1), free_ports(1)
-    cluster.group_options = ["--http-port", str(port)]
-    with cluster.up():
-        node, value = cluster.group(100)[0], b"v" * (8 << 20)
+def stopping_host_fails_readiness_and_delivers_replies(engine):
+    with one_host(engine).up() as cluster:
+        node, value = cluster.host, b"v" * (8 << 20)
         blocked, slow = block(node, "BLPOP empty 0"), Line(node.resp_port)
         equal(slow.ask("RPUSH", "q", value), b":1")
         slow.send("LPOP", "q")
         slow.file.peek(1)
         node.signal(signal.SIGTERM)
         equal(blocked.answer(), b"(closed)")
-        equal(status_of(f"http://127.0.0.1:{port}/readyz"), 503)
+        equal(status_of(f"http://127.0.0.1:{node.http_port}/readyz"), 503)
         wait_for("the listener to close", lambda: socket.socket().connect_ex(("127.0.0.1", node.resp_port)), 5)
         slow.send("SET", "late", 1)
         equal([slow.answer(), slow.answer()], [b"$" + value, b"(closed)"])
@@ -193,29 +193,27 @@ def every_listener_uses_tcp_keepalive(engine):
         # The kind of the timer, and its remaining time in hundredths of a second.
         return any(timer[:2] == "02" and int(timer[3:], 16) <= 1500 for timer in timers)
 
-    cluster, (http_port,) = one_group(engine, replicas=1), free_ports(1)
-    cluster.group_options = ["--http-port", str(http_port)]
-    with cluster.up():
-        grpc_ports = [int(node.address.rpartition(":")[2]) for node in cluster.nodes]
-        for port in (*grpc_ports, cluster.group(100)[0].resp_port, http_port):
+    with one_host(engine).up() as cluster:
+        host = cluster.host
+        replica_ports = [int(host.replica(gid).address.rpartition(":")[2]) for gid in (0, 100)]
+        for port in (*replica_ports, host.port, host.resp_port, host.http_port):
             with socket.create_connection(("127.0.0.1", port)) as client:
                 wait_for(f"keepalive on {port}", partial(has_keepalive_timer, (port, client.getsockname()[1])), 10)
 
 
 @check(["mixed"])
 def large_getdel_survives_the_leaders_death(engine):
-    with Cluster(engine, controllers=1, resp=["--resp-standalone"]).up() as cluster:
-        owner = cluster.query()["shards"][binascii.crc_hqx(b"db0", 0) % 16384 * cluster.shards // 16384]
-        leader, value = cluster.leader(owner), b"v" * 2000
-        followers = [node for node in cluster.group(owner) if node is not leader]
-        line = Line(cluster.group(201 - owner)[0].resp_port, 60)
+    with ManagedCluster(engine).up() as cluster:
+        leader, value = cluster.leader(100), b"v" * 2000
+        followers = [host.replica(100) for host in cluster.hosts if host is not leader]
+        line = Line(follower_of(cluster, 100).resp_port, 60)
         equal(line.ask("SET", "key", value), b"+OK")
         # The entry waits in the followers' sockets, so it commits only under the next leader.
         for node in followers:
             node.signal(signal.SIGSTOP)
         line.send("GETDEL", "key")
         time.sleep(0.3)
-        leader.kill()
+        leader.crash()
         for node in followers:
             node.signal(signal.SIGCONT)
         equal((line.answer(), line.ask("EXISTS", "key")), (b"$" + value, b":0"))

@@ -8,7 +8,8 @@ import re
 import subprocess
 
 from checks import check
-from harness import MIXED, Cluster, free_ports, require, wait_for
+from harness import MIXED, free_ports, require, wait_for
+from managed_cluster import one_host
 from redis_checks import Line, can_connect
 
 # Lower-case words are drawn from VALUES. [x] is optional, and a|b is a choice.
@@ -209,14 +210,12 @@ def standalone_redis(directory, *options):
 @check(MIXED)
 def redis_random_commands_match_redis(engine):
     """FLOTILLA_SEEDS sets the number of seeds."""
-    options = ["--resp-standalone", "--resp-flush"]
     with (
-        Cluster(engine, replicas=1, controllers=1, resp=options).up() as cluster,
+        one_host(engine, flags=["--resp-flush"]).up() as cluster,
         standalone_redis(cluster.path) as port,
     ):
         for number in range(int(os.environ.get("FLOTILLA_SEEDS", "4"))):
-            # One of the two groups forwards.
-            with Line(port) as theirs, Line(cluster.group(100 + number // 2 % 2)[0].resp_port, 60) as ours:
+            with Line(port) as theirs, Line(cluster.host.resp_port, 60) as ours:
                 compare(theirs, ours, 1000 * MIXED.index(engine) + number, 800)
 
 
@@ -225,8 +224,8 @@ def redis_extreme_arguments_get_replies(engine):
     """A trap in apply would stop every replica, and again at each restart."""
     generator = Generator(1)
     with (
-        Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,
-        Line(cluster.group(100)[0].resp_port, 60) as line,
+        one_host(engine).up() as cluster,
+        Line(cluster.host.resp_port, 60) as line,
     ):
         for _ in range(int(os.environ.get("FLOTILLA_SEEDS", "4")) * 1500):
             words = generator.command(generator.choice(list(TEMPLATES)))

@@ -5,7 +5,8 @@ import re
 
 from auth_cluster import AuthCluster, Redis
 from checks import check
-from harness import MIXED, Cluster, require, wait_for
+from harness import MIXED, require, wait_for
+from managed_cluster import one_host
 from redis_checks import Line
 from redis_differential_checks import SCRIPT, Generator, execute, same, standalone_redis
 from redis_mode_checks import equal
@@ -105,12 +106,12 @@ def exchange_hyperloglogs(first, second):
 def redis_extended_commands_match_redis(engine):
     """FLOTILLA_SEEDS sets the number of seeds."""
     with (
-        Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone", "--resp-flush"]).up() as cluster,
+        one_host(engine, flags=["--resp-flush"]).up() as cluster,
         standalone_redis(cluster.path) as port,
     ):
         for number in range(int(os.environ.get("FLOTILLA_SEEDS", "2"))):
             # One of the two groups forwards.
-            with Line(port, 60) as theirs, Line(cluster.group(100 + number % 2)[0].resp_port, 60) as ours:
+            with Line(port, 60) as theirs, Line(cluster.host.resp_port, 60) as ours:
                 compare(theirs, ours, 1000 * MIXED.index(engine) + number, 300)
                 exchange_hyperloglogs(theirs, ours)
                 # The pattern names a key that no engine could hold.
@@ -129,6 +130,7 @@ return deleted"""
 
 @check(["lmdb"])
 def redis_scripts_page_through_the_keys_that_they_may_read(engine):
+    # A script and a connection share their cursors only on a hand-run leader.
     with AuthCluster(engine, resp=["--resp-standalone"]).up() as cluster:
         cluster.add_user("app", "--read-write", "{db0}a:")
         cluster.enable()
@@ -170,10 +172,10 @@ def client_states(port):
 @check(["rocksdb"])
 def redis_client_info_has_the_fields_of_redis(engine):
     with (
-        Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,
+        one_host(engine).up() as cluster,
         standalone_redis(cluster.path) as port,
     ):
-        for expected, found in zip(client_states(port), client_states(cluster.group(100)[0].resp_port), strict=True):
+        for expected, found in zip(client_states(port), client_states(cluster.host.resp_port), strict=True):
             equal(list(found), [*expected, "lib-name", "lib-ver"])
             for name in ("name", "flags", "db", "sub", "psub", "ssub", "multi", "cmd", "user", "redir", "resp"):
                 equal((name, found[name]), (name, expected[name]))

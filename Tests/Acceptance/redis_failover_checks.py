@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
 from harness import Cluster, Failure, require, wait_for
+from managed_cluster import two_groups
 from placement_checks import shard_of
-from redis_checks import NO_ELECTIONS, Line
+from redis_checks import Line
 
 RUBY = """
 require "redis"
@@ -109,7 +110,7 @@ def redis_clients_follow_shards_and_leaders(engine):
 
         try:
             wait_for("writes", lambda: have_written([0] * 8) and len(told_ruby()) > 20)
-            before = cluster.query()["shards"]
+            before = cluster.owners()
             for shard, gid in enumerate(before):
                 cluster.move(shard, 101 if gid == 100 else 100)
             cluster.wait_settled(120)
@@ -134,13 +135,13 @@ def redis_clients_follow_shards_and_leaders(engine):
         require(not lost, f"{len(lost)} acknowledged writes are lost: {lost[:4]}")
 
 
-@check(alone=NO_ELECTIONS)
+@check()
 def a_redis_client_hears_of_a_move_once_and_of_nothing_else(engine):
     """Each of eight connections sends commands to a shard that goes back and forth, and follows where it is sent."""
     with Cluster(engine, resp=True).up() as cluster:
         keys = [key for key in (f"key{number}" for number in range(20000)) if shard_of(key, 8) == 0]
         cluster.put_many([(key, "x" * 4096) for key in keys])
-        first = cluster.leader(cluster.query()["shards"][0])
+        first = cluster.leader(cluster.owners()[0])
         stop, counts, sent, others = threading.Event(), [0] * 8, [[] for _ in range(8)], []
 
         def work(number):
@@ -166,7 +167,7 @@ def a_redis_client_hears_of_a_move_once_and_of_nothing_else(engine):
             for _ in range(moves):
                 before = list(counts)
                 wait_for("writes", lambda: all(count > old + 20 for count, old in zip(counts, before)) or others)
-                cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
+                cluster.move(0, 101 if cluster.owners()[0] == 100 else 100)
                 cluster.wait_settled(120)
         finally:
             stop.set()
@@ -177,15 +178,17 @@ def a_redis_client_hears_of_a_move_once_and_of_nothing_else(engine):
         require(max(told) <= moves, f"in {moves} moves clients were sent on {told} times: {max(sent, key=len)}")
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def a_pipeline_through_a_proxy_keeps_its_order_and_hears_nothing_of_moves(engine):
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
+    with two_groups(engine, mode="proxy").up() as cluster:
+        shard = shard_of("count", 2)
+
         def move():
             for _ in range(4):
-                cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
+                cluster.move(shard, 201 - cluster.owners()[shard])
                 cluster.wait_settled()
 
-        with Line(cluster.group(100)[0].resp_port) as line, ThreadPoolExecutor() as pool:
+        with Line(cluster.host.resp_port) as line, ThreadPoolExecutor() as pool:
             moving, count = pool.submit(move), 0
             while not moving.done():
                 line.socket.sendall(b"INCR count\r\n" * 5 + b"PING\r\n")
@@ -199,8 +202,8 @@ def a_pipeline_through_a_proxy_keeps_its_order_and_hears_nothing_of_moves(engine
 def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
     """Clients that know of no cluster count through moves and two leaders' ends, and every count is exact."""
     import redis
-    with Cluster(engine, resp=["--resp-proxy"]).up() as cluster:
-        ports = [node.resp_port for node in cluster.nodes if node.gid]
+    with two_groups(engine, replicas=3, mode="proxy").up() as cluster:
+        ports = [host.resp_port for host in cluster.hosts]
         plain = redis.Redis(port=ports[0], socket_timeout=15)
         keys = [f"key {number}" for number in range(200)]
         for key in keys:
@@ -265,12 +268,12 @@ def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
             thread.start()
         try:
             wait_for("counts", lambda: failures or min(counts) > 20)
-            for shard, gid in enumerate(cluster.query()["shards"]):
+            for shard, gid in enumerate(cluster.owners()):
                 cluster.move(shard, 101 if gid == 100 else 100)
             cluster.wait_settled(120)
             for gid in (100, 101):
                 leader = cluster.leader(gid)
-                leader.kill(signal.SIGKILL)
+                leader.crash()
                 before = [*counts, len(written)]
                 wait_for("counts after a leader's end", lambda: failures or all(
                     now > then + 20 for now, then in zip([*counts, len(written)], before)))
@@ -288,7 +291,7 @@ def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
         require(all(0 <= now - told <= 1 for now, told in zip(found, counts)), f"counted {counts}, found {found}")
 
 
-@check(alone=NO_ELECTIONS)
+@check()
 def redis_tools_work_on_the_cluster(engine):
     """redis-cli follows MOVED and a new leader, redis-benchmark finds the nodes and goes on while shards move, and keys end."""
     with Cluster(engine, resp=True).up() as cluster:
@@ -343,7 +346,7 @@ def redis_tools_work_on_the_cluster(engine):
         counter, running = threading.Thread(target=count), benchmark(40000)
         counter.start()
         try:
-            for shard, gid in enumerate(cluster.query()["shards"]):
+            for shard, gid in enumerate(cluster.owners()):
                 cluster.move(shard, 101 if gid == 100 else 100)
             cluster.wait_settled(120)
             end(running)

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from checks import check
 from collection_tool_checks import ODD, WRITES
-from harness import Cluster, free_ports, require, wait_for
+from harness import free_ports, require, wait_for
+from managed_cluster import one_host
 from redis_application_checks import started
 from redis_checks import Line
 from redis_differential_checks import standalone_redis
@@ -67,10 +68,10 @@ def require_same_data(found, expected):
 
 
 @contextlib.contextmanager
-def target(engine, mode="--resp-standalone"):
+def target(engine, mode="standalone"):
     with (
-        Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2, resp=[mode]).up() as cluster,
-        Line(cluster.group(100)[0].resp_port, 60) as line,
+        one_host(engine, shards=2, mode=mode).up() as cluster,
+        Line(cluster.host.resp_port, 60) as line,
     ):
         yield cluster, line
 
@@ -104,7 +105,7 @@ def redis_import_copies_verifies_and_moves_back(engine):
         execute(ours, ["RPUSH", "big:list", "stale"], ["SET", "set", "another type", "PX", DAY])
         summary = run_import(cluster, port, "--standalone", "--verify")
         equal((summary["imported"], summary["verified"], cluster.get("{db3}string")), (total, total, "three"))
-        require("is a Flotilla node" in run_import(cluster, cluster.nodes[1].resp_port, "--standalone", code=1),
+        require("is a Flotilla node" in run_import(cluster, cluster.host.resp_port, "--standalone", code=1),
                 "the cluster must not be its own source")
         require_same_data(ours, theirs)
         _, (_, entry, consumer, idle, deliveries) = ours.ask("XPENDING", "stream", "g", "-", "+", 9)
@@ -129,7 +130,7 @@ def redis_import_copies_verifies_and_moves_back(engine):
 
 @check(["rocksdb"])
 def redis_import_of_an_rdb_file_lists_keys_that_do_not_fit(engine):
-    with target(engine, "--resp-proxy") as (cluster, _):
+    with target(engine, "proxy") as (cluster, _):
         with standalone_redis(cluster.path) as port, Line(port, 60) as theirs:
             execute(theirs, ["MSET", "fits", 1, "", 1, "k" * 20_000, 1, "string", OVERSIZED])
             execute(theirs, ["HSET", "hash", bytes(5 << 20), bytes(5 << 20)])
@@ -153,7 +154,7 @@ def redis_import_of_an_rdb_file_lists_keys_that_do_not_fit(engine):
 
 @check(["rocksdb"])
 def redis_import_logs_in_over_tls(engine):
-    with target(engine, "--resp-proxy") as (cluster, ours):
+    with target(engine, "proxy") as (cluster, ours):
         certs, password, (tls_port,) = f"{cluster.path}/redis", Path(cluster.path, "password"), free_ports(1)
         for words in ["create-ca"], ["create-node", "localhost"], ["create-client", "mover"]:
             cluster.run("cert", *words, "--certs-dir", certs)
@@ -182,7 +183,7 @@ def redis_import_logs_in_over_tls(engine):
 
 @check(["rocksdb"], waits=True)
 def redis_import_reads_every_primary_of_a_cluster(engine):
-    with target(engine, "--resp-proxy") as (cluster, _), contextlib.ExitStack() as stack:
+    with target(engine, "proxy") as (cluster, _), contextlib.ExitStack() as stack:
         ports, lines, buses = [], [], free_ports(2)
         for index, bus in enumerate(buses):
             options = f"--cluster-enabled yes --cluster-port {bus} --cluster-config-file {bus}.conf".split()
@@ -225,6 +226,6 @@ def sidekiq_finishes_every_job_after_an_import_from_redis(engine):
             run_import(cluster, port, "--standalone", "--verify")
         equal(sizes(ours), [b":20"] * 3)
         done.touch()
-        with started(worker, log, env=environment(cluster.group(100)[0].resp_port, "target")):
+        with started(worker, log, env=environment(cluster.host.resp_port, "target")):
             wait_for("every job", lambda: len(done.read_text().split()) >= 60, 300)
         equal((sorted(map(int, done.read_text().split())), sizes(ours)), (list(range(60)), [b":0"] * 3))

@@ -4,7 +4,8 @@ import os
 import random
 
 from checks import check
-from harness import Cluster, require
+from harness import require
+from managed_cluster import one_host
 from redis_checks import Line
 from redis_differential_checks import standalone_redis
 
@@ -99,9 +100,9 @@ def compare_libraries(theirs, ours):
 def redis_lua_libraries_and_flags_match_redis(engine):
     """FLOTILLA_SEEDS multiplies the number of random cases."""
     with (
-        Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,
+        one_host(engine).up() as cluster,
         standalone_redis(cluster.path) as port,
         Line(port, 60) as theirs,
-        Line(cluster.group(100)[0].resp_port, 60) as ours,
+        Line(cluster.host.resp_port, 60) as ours,
     ):
         compare_libraries(theirs, ours)

@@ -7,7 +7,8 @@ from functools import partial
 
 from checks import check
 from harness import Cluster, require, wait_for
-from redis_checks import NO_ELECTIONS, Line
+from managed_cluster import one_host, two_groups
+from redis_checks import Line
 from rpc import status_pb2, unary
 
 
@@ -28,8 +29,8 @@ def follower_of(cluster, gid):
 def redis_standalone_databases(engine):
     import redis
 
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone", "--resp-flush"]).up() as cluster:
-        ports = [node.resp_port for node in cluster.nodes if node.gid]
+    with two_groups(engine, shards=8, flags=["--resp-flush"]).up() as cluster:
+        ports = [host.resp_port for host in cluster.hosts]
         cluster.run("kv", "put", "native", "kept")
         other = redis.Redis(port=ports[0], db=4)  # in the same shard as database 0
         other.set("a", "other")
@@ -63,19 +64,18 @@ def redis_standalone_databases(engine):
 def redis_info_estimates_a_large_standalone_database(engine):
     import redis
 
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster:
-        clients = [redis.Redis(port=node.resp_port) for node in cluster.nodes if node.gid]
+    with one_host(engine).up() as cluster:
+        client = redis.Redis(port=cluster.host.resp_port)
         for batch in range(30):
-            clients[0].mset({f"k{batch}:{number}": "" for number in range(1000)})
-        for client in clients:
-            # INFO gives up counting after a second, which a busy machine can exceed.
-            wait_for("an estimate", lambda client=client: 25_000 < client.info()["db0"]["keys"] < 35_000, 30)
+            client.mset({f"k{batch}:{number}": "" for number in range(1000)})
+        # INFO gives up counting after a second, which a busy machine can exceed.
+        wait_for("an estimate", lambda: 25_000 < client.info()["db0"]["keys"] < 35_000, 30)
 
 
 @check(["rocksdb"])
 def redis_proxy_counts_and_flushes_all_groups(engine):
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-proxy", "--resp-flush"]).up() as cluster:
-        with Line(cluster.nodes[-1].resp_port) as line:
+    with two_groups(engine, mode="proxy", flags=["--resp-flush"]).up() as cluster:
+        with Line(cluster.host.resp_port) as line:
             for number in range(1500):
                 line.send("SET", number % 40 if number < 80 else 0, "v", "EX", 1000)
             equal({line.answer() for _ in range(1500)}, {b"+OK"})
@@ -83,7 +83,7 @@ def redis_proxy_counts_and_flushes_all_groups(engine):
         require(not cluster.contents(), "keys remain")
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def follower_reads_are_linearizable(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=True).up() as cluster:
         leader, follower = cluster.leader(100), follower_of(cluster, 100)
@@ -135,6 +135,6 @@ def follower_reads_stay_current_across_migrations(engine):
             return replies[target] == b"$" + value and cluster.settled()
 
         for target in (100, 101, 100):
-            if cluster.query()["shards"] != [target]:
+            if cluster.owners() != [target]:
                 cluster.move(0, target)
             wait_for(f"a read on a follower of group {target}", partial(write_and_read, target), 60)

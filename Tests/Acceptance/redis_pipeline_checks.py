@@ -1,6 +1,7 @@
 """The commands of one Redis connection take effect in order, and large pipelines do not block."""
 
 import contextlib
+import signal
 import socket
 import threading
 from collections.abc import Callable, Iterator
@@ -8,9 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from abort_checks import frozen
 from checks import check
-from harness import Cluster, require, wait_for
+from harness import require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
 from placement_checks import shard_of
-from redis_checks import NO_ELECTIONS, Line
+from redis_checks import Line
 
 
 @contextlib.contextmanager
@@ -46,12 +48,12 @@ def bulk(*words: bytes) -> bytes:
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def pipelined_reads_stay_in_order_beside_an_expiring_key(engine: str) -> None:
     def increment(line: Line) -> None:
         numbers(line, ["INCR {t}n"])
 
-    with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
+    with ManagedCluster(engine, shards=1, mode="proxy").up() as cluster:
         leader = cluster.leader(100)
         follower = next(node for node in cluster.group(100) if node is not leader)
         cluster.run("kv", "put", "{t}n", "0")
@@ -64,7 +66,7 @@ def pipelined_reads_stay_in_order_beside_an_expiring_key(engine: str) -> None:
                         require(seen == sorted(seen), f"a later read returned an older value: {seen}")
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def pipelined_writes_to_two_shards_stay_in_order_across_migrations(engine: str) -> None:
     moved, fixed = (next(key for key in map(str, range(99)) if shard_of(key, 2) == shard) for shard in (0, 1))
 
@@ -76,34 +78,35 @@ def pipelined_writes_to_two_shards_stay_in_order_across_migrations(engine: str) 
         seen = numbers(line, [f"GET {fixed}", f"GET {moved}"] * 4)
         require(all(0 <= seen[place + 1] - seen[place] for place in range(0, 8, 2)), f"a write was overtaken: {seen}")
 
-    with Cluster(engine, replicas=1, controllers=1, shards=2, resp=["--resp-proxy"]).up() as cluster:
+    with two_groups(engine, mode="proxy").up() as cluster:
         cluster.put_many([(moved, 0), (fixed, 0)])
-        port = cluster.group(cluster.query()["shards"][1])[0].resp_port
+        port = cluster.group(cluster.owners()[1])[0].resp_port
         with repeating(port, write), repeating(port, read):
             for _ in range(8):
-                cluster.move(0, 101 if cluster.query()["shards"][0] == 100 else 100)
+                cluster.move(0, 101 if cluster.owners()[0] == 100 else 100)
                 cluster.wait_settled()
 
 
-@check(["rocksdb"], alone=NO_ELECTIONS)
+@check(["rocksdb"])
 def pipelined_proxy_commands_wait_out_a_long_freeze(engine: str) -> None:
     slow = {"FLOTILLA_FAILPOINTS": "before-activate=3000"}
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]).up(slow) as cluster:
+    with two_groups(engine, mode="proxy").up(slow) as cluster:
         cluster.run("kv", "put", "k", "7")
-        source = cluster.query()["shards"][0]
+        shard = shard_of("k", 2)
+        source = cluster.owners()[shard]
         port = cluster.group(source)[0].resp_port
         with Line(port, timeout=30) as writer, Line(port, timeout=30) as reader, ThreadPoolExecutor() as pool:
-            cluster.move(0, 101 if source == 100 else 100)
-            frozen(cluster, 0, source)
+            cluster.move(shard, 101 if source == 100 else 100)
+            frozen(cluster, shard, source)
             reads = pool.submit(numbers, reader, ["GET k"] * 3)
-            require(numbers(writer, ["INCR n"] * 3) == [1, 2, 3] and reads.result() == [7] * 3, "wrong replies")
+            require(numbers(writer, ["INCR {k}n"] * 3) == [1, 2, 3] and reads.result() == [7] * 3, "wrong replies")
 
 
 @check(["rocksdb"])
 def pipelined_commands_are_buffered_up_to_the_memory_budget(engine: str) -> None:
     value = b"v" * 10_000
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--memory-budget", "256"]).up() as cluster:
-        port = cluster.group(100)[0].resp_port
+    with one_host(engine, flags=["--memory-budget", "256"]).up() as cluster:
+        port = cluster.host.resp_port
         with Line(port, timeout=25) as line:
             line.ask("SET", "k", value)
             line.socket.sendall(b"INCR n\r\n" + bulk(b"SET", b"k", value, b"GET") * 4_000)
@@ -120,9 +123,9 @@ def pipelined_commands_are_buffered_up_to_the_memory_budget(engine: str) -> None
             require(reply.startswith(b"-OOM") and line.answer() == b"(closed)", f"past the budget: {reply[:80]!r}")
 
 
-@check(["mixed"], alone=NO_ELECTIONS)
+@check(["mixed"])
 def pipelined_reads_and_writes_share_log_entries(engine: str) -> None:
-    with Cluster(engine, groups=(100,), controllers=1, resp=["--resp-proxy"]).up() as cluster:
+    with ManagedCluster(engine, mode="proxy").up() as cluster:
         def entries() -> int:
             return max(node["commitIndex"] for node in cluster.status(100))
 
@@ -146,24 +149,19 @@ def pipelined_proxy_commands_execute_once_and_in_order_across_a_failover(engine:
         require(seen == [counts[-1] + 1 + place // 2 for place in range(200)], f"after {counts[-1]}: {seen}")
         counts.append(seen[-1])
 
-    with Cluster(engine, controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
-        owner = cluster.query()["shards"][0]
-        with repeating(cluster.group(201 - owner)[0].resp_port, write):
+    with ManagedCluster(engine, shards=1, mode="proxy").up() as cluster:
+        with repeating(cluster.host.resp_port, write):
             for _ in range(3):
-                leader = cluster.leader(owner)
-                leader.kill()
-                leader.start()
+                cluster.kill_leader(100)
                 wait_for("more pipelines", lambda goal=len(counts) + 5: len(counts) >= goal)
         require(cluster.get("n") == str(counts[-1]), "the counter differs from the last reply")
 
 
 @check(["lmdb"])
 def pipelined_writes_are_forwarded_without_a_controller_or_a_client(engine: str) -> None:
-    with Cluster(engine, replicas=1, controllers=1, shards=1, resp=["--resp-proxy"]).up() as cluster:
-        config = cluster.query()
-        port = cluster.group(201 - config["shards"][0])[0].resp_port
-        wait_for("the shard map", lambda: all(node["config"] > 0 for node in cluster.status()))
-        cluster.group(0)[0].kill()
+    with one_host(engine).up() as cluster:
+        port = cluster.host.resp_port
+        cluster.host.replica(0).signal(signal.SIGSTOP)
         with socket.create_connection(("127.0.0.1", port)) as closing:
             closing.sendall(b"PING\r\nGET n\r\n" + b"INCR n\r\n" * 200)
         with Line(port, timeout=30) as line:

@@ -1,10 +1,11 @@
-"""Redis pub/sub across nodes."""
+"""Redis pub/sub across hosts."""
 
 import signal
 
-from auth_cluster import AuthCluster, Redis
+from auth_cluster import Redis, SecureHosts
 from checks import check
-from harness import Cluster, require, wait_for
+from harness import require, wait_for
+from managed_cluster import two_groups
 from redis_checks import Line, redis_server
 from redis_mode_checks import array, equal
 
@@ -57,9 +58,9 @@ def converse(subscriber_port, publisher_port, version):
 
 
 @check(["rocksdb"])
-def redis_pubsub_across_nodes(engine):
-    with Cluster(engine, replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster:
-        near, far = cluster.nodes[1:]
+def redis_pubsub_across_hosts(engine):
+    with two_groups(engine).up() as cluster:
+        near, far = cluster.hosts
         with redis_server(cluster.path) as port:
             for version in (2, 3):
                 ours, theirs = converse(far.resp_port, near.resp_port, version), converse(port, port, version)
@@ -83,15 +84,14 @@ def redis_pubsub_across_nodes(engine):
             equal({publisher.answer() for _ in range(50)}, {b":0"})
             far.signal(signal.SIGCONT)
 
-            cluster.run("controller", "leave", "101")
-            cluster.wait_settled()
-            wait_for("a node outside the map to subscribe", lambda: publisher.ask("PUBLISH", "c", "x") == b":1", 10)
+            cluster.run("host", "drain", far.address, "--wait")
+            wait_for("a host without replicas to subscribe", lambda: publisher.ask("PUBLISH", "c", "x") == b":1", 10)
             equal(subscriber.answer(), array("message", "c", "x"))
 
 
 @check(["rocksdb"])
 def redis_databases_and_subscriptions_follow_permissions(engine):
-    with AuthCluster(engine, resp=["--resp-standalone"]).up() as cluster:
+    with SecureHosts(engine).up() as cluster:
         cluster.add_user("app", "--read-write", "{db3}", "--read", "news.")
         cluster.enable()
         app, admin = Redis(cluster, "app"), Redis(cluster, "admin")

@@ -4,10 +4,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from auth_cluster import AuthCluster, Redis
+from auth_cluster import Redis, SecureHosts
 from checks import check
-from harness import Cluster, require
-from redis_checks import NO_ELECTIONS, Line
+from harness import require
+from managed_cluster import ManagedCluster, one_host
+from redis_checks import Line
 from redis_differential_checks import same, standalone_redis
 from redis_mode_checks import array, equal
 
@@ -48,11 +49,11 @@ BACKTRACKING = "return ('a'):rep(99):find(('a*'):rep(30) .. 'b')"
 @check(["rocksdb"])
 def redis_scripts_match_redis(engine):
     with (
-        Cluster(engine, groups=(100,), replicas=1, controllers=1, resp=["--resp-standalone"]).up() as cluster,
+        one_host(engine).up() as cluster,
         standalone_redis(cluster.path) as port,
         Line(port) as theirs,
-        Line(cluster.group(100)[0].resp_port, 60) as ours,
-        Line(cluster.group(100)[0].resp_port) as subscriber,
+        Line(cluster.host.resp_port, 60) as ours,
+        Line(cluster.host.resp_port) as subscriber,
     ):
         source = "return redis.call('incr', KEYS[1]) -- a marker in the source"
         name = theirs.ask("SCRIPT", "LOAD", source)[1:]
@@ -67,7 +68,7 @@ def redis_scripts_match_redis(engine):
             for words in commands:
                 expected, found = theirs.ask(*words), ours.ask(*words)
                 require(same(expected, found), f"{words}: Redis {expected}, Flotilla {found}")
-        stored = b"".join(path.read_bytes() for path in Path(cluster.group(100)[0].directory).rglob("*.log"))
+        stored = b"".join(path.read_bytes() for path in Path(cluster.host.replica(100).directory).rglob("*.log"))
         require(b"made:up" in stored and b"a marker" not in stored, "the log must hold effects, and no source")
 
         slow = "for i = 1, 3e6 do end return #redis.call('xrange', 's', '-', '+')"
@@ -79,17 +80,17 @@ def redis_scripts_match_redis(engine):
         equal(subscriber.answer(), array("message", "events", "done"))
 
 
-@check(["mixed"], alone=NO_ELECTIONS)
+@check(["mixed"])
 def redis_scripts_on_one_key_all_make_progress(engine):
     """Fifty clients on all nodes compete with each other and with plain writes."""
     script = "local n = (redis.call('get', 'n') or 0) + 1 redis.call('set', 'n', n, 'ex', 999) "
     script += "redis.call('xadd', 'log', '*', math.random(), redis.call('pttl', 'n')) return n"
-    with Cluster(engine, groups=(100,), controllers=1, resp=["--resp-standalone"]).up() as cluster:
+    with ManagedCluster(engine).up() as cluster:
         leader, finished = cluster.leader(100), threading.Event()
         terms = [node["term"] for node in cluster.status(100)]
 
         def scripted(number):
-            with Line(cluster.group(100)[number % 3].resp_port, 60) as line:
+            with Line(cluster.hosts[number % 3].resp_port, 60) as line:
                 return [line.ask("EVAL", script, 0) for _ in range(10)]
 
         def plain():
@@ -113,7 +114,7 @@ def redis_scripts_on_one_key_all_make_progress(engine):
 
 @check(["rocksdb"])
 def redis_scripts_have_the_callers_permissions(engine):
-    with AuthCluster(engine, groups=(100, 101), resp=["--resp-proxy"]).up() as cluster:
+    with SecureHosts(engine, 2, replicas=1, mode="proxy").up() as cluster:
         cluster.add_user("app", "--read", "{t}a", "--write", "{t}a")
         cluster.enable()
         for gid in (100, 101):
@@ -134,7 +135,7 @@ def redis_scripts_have_the_callers_permissions(engine):
 
 @check(["rocksdb"])
 def redis_permission_errors_lose_no_element(engine):
-    with AuthCluster(engine, groups=(100,), resp=["--resp-standalone"]).up() as cluster:
+    with SecureHosts(engine).up() as cluster:
         cluster.add_user("app", "--read-write", "{db0}own", "--read", "{db0}in", "--write", "{db0}out")
         cluster.enable()
         client = Redis(cluster, "app")

@@ -125,7 +125,7 @@ def a_backup_becomes_a_cluster_on_another_engine(engine):
         old.up()
         keys = {f"key{number}": f"value{number}" for number in range(500)}
         old.put_many(list(keys.items()))
-        shards = old.query()["shards"]
+        shards = old.owners()
         session = rpc.Session()
         owner = shards[binascii.crc_hqx(b"once", 0) % 16384 * len(shards) // 16384]
         rpc.append_at_leader(old, owner, b"once", b"once", session, 1)
@@ -236,7 +236,7 @@ def a_survivor_that_slept_through_a_move_does_not_serve_the_shard(engine):
     with Cluster(engine, shards=2).up() as cluster:
         keys = {f"key{number}": "before" for number in range(40)}
         cluster.put_many(list(keys.items()))
-        shards = cluster.query()["shards"]
+        shards = cluster.owners()
         source, target = shards[0], 101 if shards[0] == 100 else 100
         cluster.wait_replicas_agree(source)
         sleeper = next(node for node in cluster.group(source) if node is not cluster.leader(source))

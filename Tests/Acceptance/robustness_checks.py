@@ -301,7 +301,7 @@ def a_removal_that_would_leave_no_quorum_is_refused(engine):
 def a_source_whose_leader_hangs_does_not_hold_a_move_up(engine):
     with Cluster(engine, shards=2).up() as cluster:
         cluster.put_many([(f"key{n}", "x" * 1000) for n in range(2000)])
-        shard, gid = next((shard, gid) for shard, gid in enumerate(cluster.query()["shards"]) if gid == 100)
+        shard, gid = next((shard, gid) for shard, gid in enumerate(cluster.owners()) if gid == 100)
         leader = cluster.leader(gid)
         leader.signal(signal.SIGSTOP)
         try:
@@ -310,7 +310,7 @@ def a_source_whose_leader_hangs_does_not_hold_a_move_up(engine):
             # Minutes, if every step waits for the one that hangs.
             cluster.wait_settled(60)
             print(f"        settled {time.monotonic() - began:.1f} s after the move was asked for", flush=True)
-            require(cluster.query()["shards"][shard] == 101, "the shard didn't move")
+            require(cluster.owners()[shard] == 101, "the shard didn't move")
             cluster.run("kv", "put", "k", "v")
         finally:
             leader.signal(signal.SIGCONT)

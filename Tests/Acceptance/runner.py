@@ -25,6 +25,7 @@ LIMIT = 900.0    # of one check, in seconds: far above the longest
 BUILD = 3600.0   # of the programs that checks need
 GRACE = 40.0     # for a check that is told to end: its clusters stop on their way out
 LEFTOVER = 5.0   # for processes that are about to end by themselves when their check is over
+CORES = len(os.sched_getaffinity(0))
 
 PR_SET_PDEATHSIG, PR_SET_CHILD_SUBREAPER = 1, 36
 
@@ -169,6 +170,7 @@ class Worker:
         place = os.path.join(self.directory, "tmp")
         os.mkdir(place)
         os.environ["TMPDIR"] = tempfile.tempdir = place
+        os.environ["FLOTILLA_TIMERS"] = selection.timers(self.check)
         harness.shared = shared
         harness.node_flags = selection.node_flags(self.check)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, both)
@@ -223,6 +225,30 @@ class Worker:
         return Result(self.check, outcome, sentence, seconds, work, said)
 
 
+class Load:
+    """Admits another check only while the processors have time for it. A starved cluster misses its timeouts, and spends
+    its share on heartbeats."""
+
+    WINDOW = 0.5
+    SPARE_CORES_MIN = 0.4
+
+    def __init__(self):
+        self.since, self.spare = time.monotonic(), self.spare_seconds()
+
+    @staticmethod
+    def spare_seconds():
+        """Includes the time of scripts/lib/when-idle, which counts as nice."""
+        with open("/proc/stat") as stat:
+            _, nice, _, idle, waiting = map(int, stat.readline().split()[1:6])
+        return (nice + idle + waiting) / os.sysconf("SC_CLK_TCK")
+
+    def admits(self):
+        if (elapsed := time.monotonic() - self.since) < self.WINDOW:
+            return False
+        before, self.since, self.spare = self.spare, time.monotonic(), self.spare_seconds()
+        return self.spare - before >= self.SPARE_CORES_MIN * elapsed
+
+
 class Runner:
     def __init__(self, jobs, tell, seconds_max=None):
         """After `seconds_max` no further check begins; `left_out` has those that didn't."""
@@ -271,16 +297,17 @@ class Runner:
                                   os.path.join(self.shared, "build"), self.shared, BUILD)
 
     def side_by_side(self, waiting, jobs):
-        waiting = list(waiting)
+        waiting, load = list(waiting), Load()
         while (waiting or self.workers) and self.stopped is None:
             if self.until is not None and time.monotonic() > self.until:
                 self.left_out += waiting
                 waiting = []
-            while self.places_taken(jobs) < jobs:
+            while self.places_taken(jobs) < jobs and (len(self.workers) < CORES or load.admits()):
                 check = next(filter(self.may_start, waiting), None)
                 if check is None:
                     break
                 waiting.remove(check)
+                load = Load()
                 number = len(self.results) + len(self.workers)
                 place = self.shared if check.on_disk else self.scratch
                 self.workers.append(Worker(check, os.path.join(place, str(number)), self.shared))

@@ -33,7 +33,7 @@ def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
         require(len(read) == cluster.shards, f"only the shards {read} have counted the scans")
 
         def disturb():
-            for shard, gid in enumerate(cluster.query()["shards"][:4]):
+            for shard, gid in enumerate(cluster.owners()[:4]):
                 cluster.move(shard, 201 - gid)
             cluster.wait_settled()
             cluster.leader(101).kill()

@@ -1,4 +1,9 @@
-"""The checks that `scripts/accept --standard`, and so CI, runs."""
+"""Which checks `scripts/test` and CI run, and with which timers."""
+
+import timings
+
+# `scripts/test` runs the checks that are recorded with at most this much wall time and CPU time.
+QUICK = timings.Timing(seconds=15, cpu=4)
 
 # Only `scripts/test --full` runs these.
 FULL_ONLY = {
@@ -42,7 +47,6 @@ EVERY_ENGINE = {
     "killing_the_target_between_staging_and_activation_finishes_the_move",
     "moving_every_shard_there_and_back_loses_nothing",
     "one_survivor_goes_on_for_a_group_that_lost_its_quorum",
-    "status_counts_keys_and_marks_estimates",
 }
 # These modules and checks have concurrent clients. Their nodes run four event loops, whatever the machine.
 FOUR_LOOPS = {
@@ -63,18 +67,56 @@ FOUR_LOOPS = {
     "nodes_with_several_event_loops_lose_nothing",
     "tls_rotation_migration_and_leader_kill_lose_nothing",
 }
+# These modules and checks test elections, failover or overload, or follow the manual. They keep the product's timers.
+DEFAULT_TIMERS = {
+    "costly_requests",
+    "demo_checks",
+    "deployment_checks",
+    "docs_checks",
+    "expiry_checks",
+    "loss_checks",
+    "overload_checks",
+    "a_group_without_quorum_refuses_and_recovers",
+    "a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced",
+    "a_leader_whose_disk_alone_stalls_hands_over",
+    "a_move_converges_under_writers_at_full_rate",
+    "a_paused_leader_never_answers_an_old_value",
+    "a_source_whose_leader_hangs_does_not_hold_a_move_up",
+    "a_stall_of_all_disks_is_waited_out",
+    "killing_the_leader_under_writers_loses_and_doubles_nothing",
+    "kills_and_moves_at_random_lose_and_double_nothing",
+    "large_values_depose_no_leader",
+    "managed_hosts_rebuild_damaged_directories_and_refuse_copies",
+    "pops_of_clients_that_gave_up_are_requeued",
+    "requeue_works_over_tls_and_after_revocation",
+}
+# Several clusters share the processors, and a leader that waits for one must not lose its leadership.
+LONG_TIMEOUTS = ["--election-timeout=3000", "--heartbeat-interval=200"]
+
+
+def is_in(names, check):
+    return check.function.__module__ in names or check.function.__name__ in names
 
 
 def is_full_only(check):
-    return check.function.__name__ in FULL_ONLY
+    return is_in(FULL_ONLY, check)
 
 
 def node_flags(check):
-    return ["--event-loops=4"] if FOUR_LOOPS & {check.function.__module__, check.function.__name__} else []
+    loops = ["--event-loops=4"] if is_in(FOUR_LOOPS, check) else []
+    return loops + ([] if is_in(DEFAULT_TIMERS, check) else LONG_TIMEOUTS)
 
 
-def quick(checks):
-    return [check for check in checks if check.is_quick and not is_full_only(check)]
+def timers(check):
+    """The value of FLOTILLA_TIMERS."""
+    return "" if is_in(DEFAULT_TIMERS, check) else "init-wait=0"
+
+
+def is_quick(check):
+    """Whether `scripts/test` runs this standard check. It runs every journey through the README."""
+    timing = timings.of(check)
+    is_short = timing.seconds <= QUICK.seconds and timing.cpu <= QUICK.cpu
+    return "readme_" in check.name or (is_short and not check.slow and not check.alone)
 
 
 def standard(checks):
@@ -82,7 +124,8 @@ def standard(checks):
     engines = {}
     for check in checks:
         engines.setdefault(check.function.__name__, []).append(check.engine)
-    unknown = (FULL_ONLY | FIRST_ENGINE | EVERY_ENGINE) - engines.keys()
+    modules = {check.function.__module__ for check in checks}
+    unknown = (FULL_ONLY | FIRST_ENGINE | EVERY_ENGINE | FOUR_LOOPS | DEFAULT_TIMERS) - engines.keys() - modules
     if unknown:
         raise LookupError(f"selection.py names checks that do not exist: {sorted(unknown)}")
     for name, own in engines.items():

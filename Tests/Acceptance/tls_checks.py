@@ -231,7 +231,7 @@ def tls_rotation_migration_and_leader_kill_lose_nothing(engine):
                 cluster.run("cert", "create-node", "127.0.0.1", "--overwrite")
             with all_nodes_log("trusted CAs: 1"):
                 cluster.run("cert", "retire-ca")
-            for shard, gid in enumerate(cluster.query()["shards"]):
+            for shard, gid in enumerate(cluster.owners()):
                 cluster.move(shard, 201 - gid)
             cluster.leader(100).kill()
             cluster.start()

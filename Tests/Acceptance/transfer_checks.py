@@ -5,7 +5,8 @@ import subprocess
 
 from checks import check
 from collection_tool_checks import EXPIRY, TYPES, WRITES, contents
-from harness import MIXED, Cluster, require
+from harness import MIXED, require
+from managed_cluster import one_host
 from redis_checks import Line, redis_server
 from redis_mode_checks import equal
 
@@ -13,7 +14,7 @@ from redis_mode_checks import equal
 @check(MIXED)
 def export_and_dump_import_exactly(engine):
     def small(shards):
-        return Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=shards).up()
+        return one_host(engine, shards=shards).up()
 
     def exported(cluster):
         return sorted(cluster.run("kv", "export").splitlines())
@@ -25,9 +26,8 @@ def export_and_dump_import_exactly(engine):
         expected = exported(source)
         require(len(expected) == 4_202 and json.loads(expected[-1])["endMs"] > 0, f"{expected[-2:]}")
         files = [source.run("kv", "export", "--format", form) for form in ("json", "csv")]
-        node = source.group(100)[0]
-        node.kill(15)
-        files += [source.run("snapshot", "dump", node.directory, "--format", form) for form in ("json", "csv")]
+        _, directory = source.host.stop()
+        files += [source.run("snapshot", "dump", directory, "--format", form) for form in ("json", "csv")]
 
         code, _, error = target.cli("kv", "import", "-", stdin=files[0] + b"{")
         require(code == 1 and "line 4203" in error and not exported(target), f"a bad last line: {code} {error}")
@@ -45,9 +45,8 @@ def export_and_dump_import_exactly(engine):
 
 @check(["lmdb"])
 def standalone_dumps_round_trip_in_every_format(engine):
-    flags = ["--resp-standalone", "--resp-flush"]
-    with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=2, resp=flags).up() as cluster:
-        port = cluster.group(100)[0].resp_port
+    with one_host(engine, shards=2, flags=["--resp-flush"]).up() as cluster:
+        port = cluster.host.resp_port
         line = Line(port, timeout=60)
         expiries = [["PEXPIREAT", key, EXPIRY] for key in TYPES]
         for words in [*WRITES, *expiries, ["SELECT", 12], ["SET", b"\xff\n", "=2+3"]]:

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import grpc
 
-from auth_cluster import PASSWORD, AuthCluster
+from auth_cluster import PASSWORD, SecureHosts
 from checks import check
 from harness import PROGRAM, ROOT, Cluster, Writers, require, wait_for
-from managed_cluster import ManagedCluster
+from managed_cluster import one_host, two_groups
 from redis_checks import Line
 from restore_checks import restore, stop
 from rpc import watch_pb2
@@ -68,20 +68,20 @@ def one_group(engine, replicas=1):
 
 @check(["mixed"])
 def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
-    with Cluster(engine, controllers=1, shards=4, retain=100).up() as cluster:
+    with two_groups(engine, replicas=3).up() as cluster:
         cluster.put_many([(f"old{number}", "v") for number in range(200)])
         with Writers(cluster, count=4, rest=0.02) as writers:
             with watching(cluster, "--prefix", "", "--initial") as first:
-                for shard, owner in enumerate(cluster.query()["shards"]):
+                for shard, owner in enumerate(cluster.owners()):
                     cluster.move(shard, 201 - owner)
                     cluster.run("kv", "delete", f"old{shard}", "--timeout", "60")
                     leader = cluster.leader(owner)
-                    leader.kill()
+                    leader.crash()
                     leader.start()
                 cluster.wait_settled()
                 require(first.process.poll() is None, first.errors())
-            for node in cluster.nodes:
-                node.kill()
+            for host in cluster.hosts:
+                host.crash()
             cluster.start()
             cluster.ready()
         writers.verify()
@@ -128,14 +128,13 @@ def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
 
 @check(["rocksdb"])
 def watch_python_example_discovers_services_through_a_host_restart(engine):
-    with ManagedCluster(engine, hosts=1) as cluster:
-        cluster.init("--replicas", "1")
+    with one_host(engine).up() as cluster:
         subprocess.check_call(["protoc", f"-I{ROOT}/Proto", f"--python_out={cluster.path}", "flotilla/v1/watch.proto"])
         cluster.run("kv", "put", "web/1", "one")
         words = [f"{ROOT}/Examples/python/discover.py", cluster.endpoints, "web/"]
         with Background(cluster, *words, program=sys.executable, env={"PYTHONPATH": cluster.path}) as example:
             example.lines(1)
-            cluster.hosts[0].kill(signal.SIGTERM)
+            cluster.host.kill(signal.SIGTERM)
             cluster.start()
             cluster.run("kv", "put", "web/2", "two", "--timeout", "60")
             example.lines(2)
@@ -144,17 +143,17 @@ def watch_python_example_discovers_services_through_a_host_restart(engine):
 
 
 @check(["sqlite"], waits=True)
-def watch_on_a_controller_catches_up_and_ends_when_it_is_cut_off(engine):
-    with one_group(engine).up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
+def watch_on_a_host_catches_up_and_ends_when_it_is_cut_off(engine):
+    with one_host(engine, mode="proxy").up() as cluster, grpc.insecure_channel(cluster.endpoints) as channel:
         responses, numbers = stream(channel, key=b"k"), []
         next(responses)
         # More than the node's cache and the client's window.
-        with Line(cluster.group(100)[0].resp_port, timeout=60) as line:
+        with Line(cluster.host.resp_port, timeout=60) as line:
             line.pipeline(*(("SET", "k", f"{number}" + "v" * 100_000) for number in range(100, 300)))
         while len(numbers) < 200:
             numbers += [int(event.value[:3]) for event in next(responses).events]
         require(numbers == list(range(100, 300)), numbers)
-        cluster.group(100)[0].signal(signal.SIGSTOP)
+        cluster.host.replica(100).signal(signal.SIGSTOP)
         with contextlib.suppress(grpc.RpcError):
             list(responses)
         require(responses.code() == grpc.StatusCode.UNAVAILABLE, responses.details())
@@ -163,7 +162,7 @@ def watch_on_a_controller_catches_up_and_ends_when_it_is_cut_off(engine):
 @check(["rocksdb"])
 def watch_needs_read_permission_and_ends_when_it_is_revoked(engine):
     kim = {"FLOTILLA_USER": "kim", "FLOTILLA_PASSWORD": PASSWORD}
-    with AuthCluster(engine).up() as cluster:
+    with SecureHosts(engine).up() as cluster:
         cluster.add_user("kim", "--read", "a/", password=PASSWORD)
         cluster.enable()
         cluster.refuses("may not read", "kv", "watch", "--prefix", "a", env=kim)
@@ -193,7 +192,7 @@ def watch_history_is_dropped_on_a_full_disk(engine):
 
 @check(["rocksdb"])
 def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
-    with one_group(engine).up() as cluster, contextlib.ExitStack() as stack:
+    with one_host(engine).up() as cluster, contextlib.ExitStack() as stack:
         script = f"cd {cluster.path} && mkdir held && echo $FLOTILLA_FENCING_TOKEN >>tokens && sleep .1 && rmdir held"
         words = ["lock", "job", "--ttl", "10m", "--", "sh", "-c"]
         holder = stack.enter_context(Background(cluster, *words, "trap 'exit 7' TERM; echo; sleep 90 & wait"))
@@ -216,10 +215,10 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
         slow = ["lock", "slow", "--ttl=10m", "--timeout=120"]
         with Background(cluster, *slow, "--", "sh", "-c", "echo; exec sleep 90") as held:
             held.lines(1)
-            cluster.group(100)[0].kill()
+            cluster.host.crash()
             held.process.terminate()
             time.sleep(3)
-            cluster.group(100)[0].start()
+            cluster.host.start()
             held.process.wait(120)
         require(not cluster.get("slow"), "a release must outlast a short outage")
         script = '"$0" lock other -- cat <(echo inherited) && "$0" kv watch job --initial | head -1'
@@ -233,7 +232,7 @@ def lock_runs_one_command_at_a_time_with_rising_tokens(engine):
 def lock_holder_stops_all_descendants_when_it_cannot_hold_the_lock(engine):
     # The inner shell ignores SIGTERM, has its own session, and loses its parent.
     script = "(setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 90' &); sleep 90"
-    with one_group(engine).up() as cluster:
+    with one_host(engine).up() as cluster:
         for fault in ("killed", "overwritten", "cut off"):
             with Background(cluster, "lock", fault, "--ttl", "12s", "--", "sh", "-c", script) as holder:
                 orphan = Path(f"/proc/{holder.lines(1)[0]}/cwd")
@@ -245,6 +244,6 @@ def lock_holder_stops_all_descendants_when_it_cannot_hold_the_lock(engine):
                     holder.require_exit(75, "lock was lost")
                     require(cluster.get(fault) == "other", "the release deleted another owner's key")
                 else:
-                    cluster.group(100)[0].signal(signal.SIGSTOP)
+                    cluster.host.replica(100).signal(signal.SIGSTOP)
                     holder.require_exit(75, "lock was lost")
                 require(not orphan.exists(), f"{fault}: a descendant outlived the lock")
