@@ -527,6 +527,9 @@ if !coreOnly {
     ]
 }
 
+// Set by scripts/test --unit. SwiftPM links all test targets into one program, so a filter alone builds them all.
+if let only = Context.environment["FLOTILLA_TEST_TARGET"] { targets.removeAll { $0.isTest && $0.name != only } }
+
 let package = Package(
     name: "flotilla",
     platforms: [.macOS(.v15)],

@@ -2,7 +2,7 @@ import FlotillaSimulator
 import Testing
 
 @Suite struct HostScenarioTests {
-    @Test func plannerHealsLostHostsAndZones() {
+    @Test(.sweep) func plannerHealsLostHostsAndZones() {
         let reports = (UInt64(1)...20).map { seed in
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "hosts")
@@ -16,7 +16,7 @@ import Testing
         for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
     }
 
-    @Test func stalledVoterIsReplacedBesideUnverifiedSnapshots() {
+    @Test(.sweep) func stalledVoterIsReplacedBesideUnverifiedSnapshots() {
         let reports = (UInt64(1)...8).map { seed in
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "stalled-voter")

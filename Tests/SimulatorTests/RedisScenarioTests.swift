@@ -14,7 +14,7 @@ import Testing
         return report
     }
 
-    @Test func thirtySeedsPassAndReachEveryPath() {
+    @Test(.sweep) func thirtySeedsPassAndReachEveryPath() {
         var total = run(1)
         for seed in UInt64(2)...30 { total.add(run(seed)) }
         // Few seeds retry a script past an expiry.
@@ -26,7 +26,7 @@ import Testing
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
     }
 
-    @Test func bulkDeletesPassAndReachTheirLimits() {
+    @Test(.sweep) func bulkDeletesPassAndReachTheirLimits() {
         var total = run(1, scenario: "bulk-deletes")
         for seed in UInt64(2)...10 { total.add(run(seed, scenario: "bulk-deletes")) }
         #expect(Self.bulkEvents.filter { total.redis[$0] == 0 } == [] && total.moves > 0)

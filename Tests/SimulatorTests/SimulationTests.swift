@@ -42,7 +42,7 @@ import Testing
 
     /// One of the first seeds finds each, for the right reason: which of them it is shifts with every change of what
     /// replicas do, so a single seed would be a test of the dice.
-    @Test(arguments: Simulation.Plant.allCases.filter { !rare.contains($0) && $0.description.defence == nil })
+    @Test(.sweep, arguments: Simulation.Plant.allCases.filter { !rare.contains($0) && $0.description.defence == nil })
     func aPlantedBugIsFound(plant: Simulation.Plant) {
         var others: [String] = []
         for seed in UInt64(1)...30 {

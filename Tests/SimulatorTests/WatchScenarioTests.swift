@@ -14,7 +14,7 @@ import Testing
         return report
     }
 
-    @Test func watchersGetTheCommittedHistory() {
+    @Test(.sweep) func watchersGetTheCommittedHistory() {
         var total = run(1)
         for seed in UInt64(2)...18 { total.add(run(seed)) }
         #expect(Self.events.filter { total.redis[$0] == 0 } == [] && total.moves > 0)

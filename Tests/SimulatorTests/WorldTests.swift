@@ -25,14 +25,16 @@ import Testing
         #expect(first != Self.trace(4))
     }
 
-    @Test(arguments: UInt64(1)...30) func theChecksHold(seed: UInt64) {
+    @Test(.sweep, arguments: UInt64(1)...30) func theChecksHold(seed: UInt64) {
         let report = Self.checkedRun(seed)
         #expect(report.elections > 0 && report.answered > 0 && report.executed > 0)
     }
 
-    /// Even seeds start at version 2, and odd seeds at version 3.
-    @Test(arguments: [2, 3] as [UInt64]) func upgradesRollBackAndFinalizeUnderFaults(from version: UInt64) {
-        let reports = stride(from: version, to: 42, by: 2).map { seed in
+    /// A seed's remainder modulo 6 selects the initial version. The arguments are those of versions 2, 3 and 4.
+    @Test(.sweep, arguments: [[0, 4], [1, 3], [2, 5]] as [[UInt64]])
+    func upgradesRollBackAndFinalizeUnderFaults(remainders: [UInt64]) {
+        let seeds = (UInt64(2)..<42).filter { remainders.contains($0 % 6) }
+        let reports = seeds.map { seed in
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "upgrade")
             return World.run(options)
@@ -42,7 +44,7 @@ import Testing
     }
 
     /// What is walked through at all: a world in which nothing happens finds nothing.
-    @Test func fifteenSeedsMeetEverythingThatCanHappen() {
+    @Test(.sweep) func fifteenSeedsMeetEverythingThatCanHappen() {
         var total = Self.checkedRun(31)
         for seed in UInt64(32)...45 { total.add(Self.checkedRun(seed)) }
         #expect(total.followerReads > 100)
@@ -55,7 +57,7 @@ import Testing
         #expect(total.unknown > 0 && total.failed > 0 && total.repeats > 0 && total.clientCrashes > 0)
     }
 
-    @Test func whatIsRareHappensToo() {
+    @Test(.sweep) func whatIsRareHappensToo() {
         var total = Self.checkedRun(46)
         var counts: [Int] {
             [
@@ -69,7 +71,7 @@ import Testing
 
     /// Up to 1,024 callers write into the shard that moves, onto slow disks: it arrives, again and again, and all that
     /// waits is bounded.
-    @Test(arguments: [UInt64(3)]) func aHotShardArrives(seed: UInt64) {
+    @Test(.sweep, arguments: [UInt64(3)]) func aHotShardArrives(seed: UInt64) {
         var options = World.Options(seed: seed)
         let isKnown = options.use(scenario: "hot-shard")
         #expect(isKnown)
@@ -78,7 +80,7 @@ import Testing
         #expect(report.moves >= 2)
     }
 
-    @Test(arguments: UInt64(1)...6) func aShardIsFrozenForAMomentWhateverItsSize(seed: UInt64) {
+    @Test(.sweep, arguments: UInt64(1)...6) func aShardIsFrozenForAMomentWhateverItsSize(seed: UInt64) {
         var options = World.Options(seed: seed)
         let isKnown = options.use(scenario: "long-copy")
         let report = World.run(options)
@@ -92,7 +94,7 @@ import Testing
     }
 
     /// What another line of defence makes harmless is not found, and says so.
-    @Test(arguments: World.Plant.allCases.filter { $0.description.defence != nil })
+    @Test(.sweep, arguments: World.Plant.allCases.filter { $0.description.defence != nil })
     func aPlantThatChangesNoHistoryIsNotFound(plant: World.Plant) {
         for seed in UInt64(1)...5 {
             #expect(World.run(World.Options(seed: seed, plant: plant)).violation == nil)
@@ -117,6 +119,7 @@ import Testing
     /// the cluster does, so a single seed would be a test of the dice. (One ends the process that runs it, and
     /// four may take hundreds: `scripts/check injected-bugs` has them.)
     @Test(
+        .sweep,
         arguments: World.Plant.allCases.filter {
             $0.description.defence == nil
                 && ![
