@@ -86,7 +86,7 @@ public struct RaftCore: Sendable {
     // Time.
     var now: Milliseconds
     package var electionDeadline: Milliseconds = 0
-    /// Until this time, or the first leader or new term, pre-votes repeat at the heartbeat interval.
+    /// Until this time, or the first leader, campaigns repeat at the heartbeat interval.
     private var startup: (term: Term, until: Milliseconds)?
     var heartbeatDeadline: Milliseconds = 0
     var quorumDeadline: Milliseconds = 0
@@ -253,8 +253,10 @@ public struct RaftCore: Sendable {
     }
 
     mutating func resetElectionDeadline() {
-        if let startup, leader != nil || term != startup.term || now >= startup.until { self.startup = nil }
-        let base = startup == nil ? configuration.electionTimeout : configuration.heartbeatInterval
+        if let startup, leader != nil || now >= startup.until { self.startup = nil }
+        var base = configuration.electionTimeout
+        // The interval doubles with each term, so that votes on a slow disk get enough time.
+        if let startup { base = min(base, configuration.heartbeatInterval << min(term - startup.term, 16)) }
         let patience = Milliseconds.random(in: 0..<max(base, 1), using: &random)
         electionDeadline = now + base + (configuration.plant == .timeoutsNotRandom ? 0 : patience)
     }

@@ -37,15 +37,22 @@ import Testing
         #expect(node.driver.core.term == 1)
     }
 
-    @Test(
-        arguments: [
-            (1, .heartbeat(commit: 1, round: 0)), (2, .vote(granted: true, isPreVote: true)),
-            (2, .requestVote(last: BootstrapRecord.position, isPreVote: false, force: false)),
-        ] as [(Term, Message.Body)])
-    func leaderOrElectionRestoresTheTimeout(term: Term, body: Message.Body) {
+    @Test func leaderRestoresTheTimeout() {
         let node = started()
         #expect(campaigns(node, until: 10) == 1)
-        node.receive(2, term: term, body)
+        node.receive(2, term: 1, .heartbeat(commit: 1, round: 0))
         #expect(campaigns(node, until: 5_000) == 0)
+    }
+
+    @Test(arguments: [
+        Message.Body.vote(granted: true, isPreVote: true),
+        .requestVote(last: BootstrapRecord.position, isPreVote: false, force: false),
+    ])
+    func splitVoteIsRetriedAtTwiceTheInterval(body: Message.Body) {
+        let node = started()
+        #expect(campaigns(node, until: 10) == 1)
+        node.receive(2, term: 2, body)
+        #expect(campaigns(node, until: 200) == 0 && node.driver.core.term == 2)
+        #expect(campaigns(node, until: 420) >= 1)
     }
 }
