@@ -10,7 +10,7 @@
 #   make sim        200 seeds of the simulator
 #   make protos     regenerates Sources/Network/Wire/Generated
 #   make format     formats the sources
-#   make clean      removes build output and the build cache (not data/)
+#   make clean      removes build output (not data/ or the cache in ~/.cache/flotilla)
 
 .PHONY: help build builddashboard install package test demo bench sim protos format clean
 
@@ -51,4 +51,4 @@ format:
 	@find Sources Tests Examples Package.swift -name "*.swift" -not -path "*/Generated/*" -print0 | xargs -0 swift format --in-place
 
 clean:
-	@rm -rf .build .build-release .build-protoc output "$${XDG_CACHE_HOME:-$$HOME/.cache}/flotilla/build"
+	@rm -rf .build .build-release .build-protoc output
