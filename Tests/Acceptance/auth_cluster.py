@@ -99,7 +99,7 @@ class AuthClients:
         return context.wrap_socket(socket.create_connection(("127.0.0.1", int(port)), 30), server_hostname="127.0.0.1")
 
     def channel(self, identity, node):
-        key = (identity, node.process.pid)
+        key = (identity, node.pid)
         if key not in self.channels:
             pems = [Path(path).read_bytes() for path in (self.ca, *reversed(self.files(identity)))]
             self.channels[key] = grpc.secure_channel(
@@ -134,21 +134,6 @@ class AuthClients:
         connection.request("POST" if body else "GET", path, body, headers)
         return connection.getresponse()
 
-
-class SecureHosts(AuthClients, ManagedCluster):
-    def __init__(self, engine, hosts=1, **options):
-        super().__init__(engine, hosts, secure=True, **options)
-
-
-class AuthCluster(AuthClients, Cluster):
-    """Hand-run nodes."""
-
-    def __init__(self, engine, **options):
-        super().__init__(
-            engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options}
-        )
-        self.nodes = [MonitoredNode(node) for node in self.nodes]
-
     @contextmanager
     def dashboard(self):
         """Yields its port."""
@@ -170,3 +155,18 @@ class AuthCluster(AuthClients, Cluster):
                 yield int(process.stdout.readline().rsplit(":", 1)[1])
             finally:
                 process.kill()
+
+
+class SecureHosts(AuthClients, ManagedCluster):
+    def __init__(self, engine, hosts=1, **options):
+        super().__init__(engine, hosts, secure=True, **options)
+
+
+class AuthCluster(AuthClients, Cluster):
+    """Hand-run nodes."""
+
+    def __init__(self, engine, **options):
+        super().__init__(
+            engine, secure=True, **{"groups": (100,), "replicas": 1, "controllers": 1, "shards": 1, **options}
+        )
+        self.nodes = [MonitoredNode(node) for node in self.nodes]

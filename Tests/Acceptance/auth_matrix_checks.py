@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from auth_cluster import AuthCluster, Redis
+from auth_cluster import Redis, SecureHosts
 from checks import check
 from harness import ROOT, require, wait_for
 from rpc import Session, peer_pb2
@@ -190,7 +190,7 @@ KV = [
 
 def results(cluster, identity):
     """Yields each operation, the identities that may run it, and its status."""
-    controller, node = cluster.nodes
+    controller, node = cluster.host.replica(0), cluster.host.replica(100)
     for path in sorted(Path(ROOT, "Proto/flotilla/v1").glob("*.proto")):
         service = re.search(r"^service (\w+)", path.read_text(), re.M)[1]
         for method in re.findall(r"^ +rpc (\w+)", path.read_text(), re.M):
@@ -219,7 +219,7 @@ def results(cluster, identity):
         )
     for allowed, requests in KV:
         for request in requests:
-            for target in cluster.nodes:
+            for target in (cluster.host, controller, node):
                 code, response = cluster.kv(identity, target, forward=True, **request)
                 require(code == "OK" or identity not in allowed, f"{identity}: {request}: {response}")
                 yield request, allowed, code
@@ -229,7 +229,7 @@ def results(cluster, identity):
             reply = client(*[{"K": KEY, "S": SECOND, "F": FOREIGN}.get(word, word) for word in command.split()])
             yield command, allowed, reply if isinstance(reply, str) else "OK"
     for allowed, path in [(ANYONE, "/healthz"), (ANYONE, "/readyz"), (MONITOR, "/metrics")]:
-        yield path, allowed, str(cluster.https(identity, node.http_port, path).status)
+        yield path, allowed, str(cluster.https(identity, cluster.host.http_port, path).status)
 
 
 def outcome(status):
@@ -242,8 +242,8 @@ def outcome(status):
 
 @check(["rocksdb"])
 def auth_matrix_of_operations_and_identities(engine):
-    with AuthCluster(engine, resp=["--resp-flush"]).up() as cluster:
-        controller, node = cluster.nodes
+    with SecureHosts(engine, shards=1, mode="proxy", flags=["--resp-flush"]).up() as cluster:
+        node = cluster.host.replica(100)
         require(
             cluster.call("admin", node, "Peer/Identify")[0] == "PERMISSION_DENIED", "TLS alone must protect peer calls"
         )
@@ -286,7 +286,7 @@ def auth_matrix_of_operations_and_identities(engine):
         sums = [
             cluster.kv(user, target, **step(key, add=amount), **stamp)[1].transaction.steps[0].number
             for user, key, amount in [("owner", b"{t}a9", 42), ("other", b"{t}b9", 7)]
-            for target in (node, controller)
+            for target in (node, cluster.host)
         ]
         require(sums == [42, 42, 7, 7], f"a session must belong to one user, also when forwarded: {sums}")
         for listed in cluster.kv("admin", list_sessions={})[1].sessions.sessions:

@@ -6,7 +6,7 @@ import re
 import subprocess
 import sys
 
-from auth_cluster import PASSWORD, AuthCluster, Redis, basic
+from auth_cluster import PASSWORD, Redis, SecureHosts, basic
 from checks import check
 from dashboard_checks import Dashboard, HostDashboard
 from harness import ROOT, Cluster, Failure, require, wait_for
@@ -201,7 +201,7 @@ def every_page_has_its_pictures_of_a_real_cluster(engine):
 @check(["lmdb"], slow="it runs in a browser")
 def a_browser_pages_collections_and_logs_out(engine):
     cdp, page = pages()
-    with AuthCluster(engine, resp=True).up() as cluster:
+    with SecureHosts(engine, mode="proxy").up() as cluster:
         for user in ("kim", "lee"):
             cluster.add_user(user, "--monitor", "--read", "a/", password=PASSWORD)
         cluster.enable()

@@ -116,6 +116,8 @@ def moving_under_writers_loses_and_doubles_nothing(engine):
 def a_follower_that_is_far_behind_gets_a_snapshot(engine):
     with Cluster(engine, groups=(100,), shards=4, retain=200).up() as cluster:
         cluster.put_many([(f"before{n}", "x") for n in range(300)])
+        # If the other follower needed a snapshot too, it would be unverified and stop log compaction.
+        cluster.wait_replicas_agree(100)
         leader = cluster.leader(100)
         follower = next(node for node in cluster.group(100) if node is not leader)
         follower.kill()

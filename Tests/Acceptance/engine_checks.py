@@ -59,6 +59,7 @@ def families_move_in_the_engines_own_form(engine):
     with Cluster(engine, shards=2, retain=200).up() as cluster:
         keys = [(f"key{number}", "x" * 500) for number in range(500)]
         cluster.put_many(keys)
+        cluster.wait_replicas_agree(100)
         follower = next(node for node in cluster.group(100) if node is not cluster.leader(100))
         follower.kill()
         for _ in range(4):

@@ -88,6 +88,8 @@ def ttl_ignores_a_wrong_leader_clock(engine):
         leader = cluster.leader(100)
         for offset in (-300, 300):
             set_clock(leader, offset)
+            # A forward jump looks like a pause, so the leader pads TTLs until it has read the other clocks again.
+            time.sleep(1.5)
             sent = time.monotonic()
             ask(cluster, "SET", "long", "v", "EX", "100")
             left = int(ask(cluster, "PTTL", "long")[1:]) / 1000

@@ -221,9 +221,13 @@ class Node:
     def resp_port(self):
         return self.cluster.resp_ports[self.gid][self.number]
 
+    @property
+    def pid(self):
+        return self.process.pid
+
     def replica(self, gid):
-        """A hand-run node is its own replica."""
-        return self
+        """A hand-run node is its own replica, while it runs."""
+        return self if self.gid == gid and self.process else None
 
     def start(self, environment=None):
         require(self.process is None, f"{self.directory} runs already")
@@ -357,7 +361,7 @@ class Cluster:
 
     def has_one_version(self):
         """Until then, a new group refuses newer Redis commands with TRYAGAIN."""
-        statuses = self.probe.statuses(self.probe.replicas(), brief=True)
+        statuses = self.probe.statuses([node.address for node in self.nodes if node.process], brief=True)
         return len({status.versions.active for status in statuses} - {0}) <= 1
 
     def settled(self):
@@ -391,7 +395,7 @@ class Cluster:
 
     def leader(self, gid):
         def probe():
-            nodes = {node.replica(gid).address: node for node in self.group(gid) if node.process is not None}
+            nodes = {replica.address: node for node in self.nodes if (replica := node.replica(gid))}
             return nodes.get(self.probe.leader(nodes))
         return wait_for(f"a leader of group {gid}", probe)
 

@@ -36,7 +36,7 @@ def wait_healthy(cluster):
     wait_for("a healthy cluster", lambda: cluster.run("health"))
 
 
-@check(["rocksdb"])
+@check(["rocksdb"], alone="it tests the default election timeout")
 def health_reports_lagging_and_frozen_nodes_and_a_lost_controller(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=["--http-port", "0"]) as cluster:
         leader, other, slow = cluster.group(100)

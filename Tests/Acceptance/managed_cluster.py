@@ -59,7 +59,10 @@ class Host(Node):
     def replica(self, gid):
         """The host's running replica of this group, or None."""
         for pid in self.children() if self.process else []:
-            words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+            try:
+                words = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+            except OSError:
+                continue
             if "serve" in words:
                 replica = Replica(pid, dict(word.split("=", 1) for word in words if "=" in word))
                 if replica.gid == gid:

@@ -69,11 +69,6 @@ class Probe:
     def config(self):
         return controller_pb2.ConfigResponse.FromString(self.call_controller("Controller/Query")).config
 
-    def replicas(self, gid=None):
-        """The addresses of one group's replicas, or of all groups' and the controller's leader."""
-        groups = [group for group in self.config().groups if gid in (None, group.gid)]
-        return [address for group in groups for address in group.addresses] + ([] if gid else [self.controller])
-
     def hosts(self):
         request = hosts_pb2.HostsDocument(json="{}").SerializeToString()
         listing = json.loads(hosts_pb2.HostsDocument.FromString(self.call_controller("Hosts/List", request)).json)

@@ -80,12 +80,14 @@ def redis_scripts_match_redis(engine):
         equal(subscriber.answer(), array("message", "events", "done"))
 
 
-@check(["mixed"])
+@check(["mixed"], alone="it tests the default election timeout")
 def redis_scripts_on_one_key_all_make_progress(engine):
     """Fifty clients on all nodes compete with each other and with plain writes."""
     script = "local n = (redis.call('get', 'n') or 0) + 1 redis.call('set', 'n', n, 'ex', 999) "
     script += "redis.call('xadd', 'log', '*', math.random(), redis.call('pttl', 'n')) return n"
     with ManagedCluster(engine).up() as cluster:
+        # Leader balancing would change the term too.
+        cluster.run("host", "pause")
         leader, finished = cluster.leader(100), threading.Event()
         terms = [node["term"] for node in cluster.status(100)]
 

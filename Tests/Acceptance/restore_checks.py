@@ -203,6 +203,7 @@ def one_survivor_goes_on_for_a_group_that_lost_its_quorum(engine):
         require("by force" in survivor.log_text(), "the log doesn't say what was done")
         # An old member that comes back isn't heard (alone it can't do worse).
         term = cluster.status(100)[0]["term"]
+        os.remove(lost[0].log)
         lost[0].start()
         wait_for("the old member to campaign", lambda: "preCandidate" in lost[0].log_text())
         cluster.run("kv", "put", "while", "v")

@@ -3,7 +3,7 @@
 import timings
 
 # `scripts/test` runs the checks that are recorded with at most this much wall time and CPU time.
-QUICK = timings.Timing(seconds=15, cpu=4)
+QUICK = timings.Timing(seconds=10, cpu=2)
 
 # Only `scripts/test --full` runs these.
 FULL_ONLY = {
@@ -76,18 +76,27 @@ DEFAULT_TIMERS = {
     "expiry_checks",
     "loss_checks",
     "overload_checks",
+    "scan_checks",
+    "a_backup_goes_on_when_a_leader_dies",
     "a_group_without_quorum_refuses_and_recovers",
     "a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced",
     "a_leader_whose_disk_alone_stalls_hands_over",
     "a_move_converges_under_writers_at_full_rate",
     "a_paused_leader_never_answers_an_old_value",
+    "a_removal_that_would_leave_no_quorum_is_refused",
     "a_source_whose_leader_hangs_does_not_hold_a_move_up",
     "a_stall_of_all_disks_is_waited_out",
+    "forwarding_flag_executes_writes_once_through_failover_and_migration",
+    "health_reports_lagging_and_frozen_nodes_and_a_lost_controller",
     "killing_the_leader_under_writers_loses_and_doubles_nothing",
     "kills_and_moves_at_random_lose_and_double_nothing",
     "large_values_depose_no_leader",
     "managed_hosts_rebuild_damaged_directories_and_refuse_copies",
+    "pipelined_proxy_commands_execute_once_and_in_order_across_a_failover",
     "pops_of_clients_that_gave_up_are_requeued",
+    "redis_blocking_pops_survive_failover_and_migration",
+    "redis_clients_follow_shards_and_leaders",
+    "redis_scripts_on_one_key_all_make_progress",
     "requeue_works_over_tls_and_after_revocation",
 }
 # Several clusters share the processors, and a leader that waits for one must not lose its leadership.

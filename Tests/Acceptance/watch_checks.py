@@ -79,6 +79,8 @@ def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
                     leader.crash()
                     leader.start()
                 cluster.wait_settled()
+                # The new replicas get their history from snapshots.
+                cluster.run("host", "drain", cluster.leader(100).address, "--wait", timeout=180)
                 require(first.process.poll() is None, first.errors())
             for host in cluster.hosts:
                 host.crash()
