@@ -140,9 +140,10 @@ def auth_passwords_revocation_and_audit(engine):
         ]
         require(any("too many failed logins" in guess.details() for guess in guesses), "guesses are not limited")
 
-        text = str(Redis(cluster, "admin")("SLOWLOG", "GET", -1)) + node.log_text()
+        text = str(Redis(cluster, "admin")("SLOWLOG", "GET", -1))
         for stopped in node.stop():
             text += cluster.run("snapshot", "log", stopped).decode()
+        text += node.log_text()
         for line in [
             'event=admin user="admin" address=127.0.0.1 action="Auth/Change" request="auth enable" result="ok"',
             'event=admin user="(node)"',
@@ -313,10 +314,7 @@ def auth_dashboard_acts_as_the_logged_in_user(engine):
         ]:
             statuses = [get(user, path, body).status for user in (None, "nobody", "app", "kim", "root")]
             require(statuses == expected, f"{path}: {statuses}")
-        require(
-            'user="root" address=127.0.0.1 action="Controller/Move"' in cluster.host.log_text(),
-            "the move's user",
-        )
+        cluster.host.wait_for_log('user="root" address=127.0.0.1 action="Controller/Move"')
 
         cluster.run("role", "revoke", "kim-role", "--monitor")
         wait_for("the stream to end", lambda: not [stream.readline() for _ in range(30)][-1], 20)

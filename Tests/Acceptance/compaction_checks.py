@@ -51,7 +51,7 @@ def ycsb_runs_on_a_node_with_small_caches(engine):
     with cluster.up():
         node = cluster.group(100)[0]
         for part in ("row cache 0 MiB, write buffers 8 MiB", "5 read threads"):
-            require(part in node.log_text(), f"the log lacks {part!r}")
+            node.wait_for_log(part)
         code, _, err = cluster.cli(*node.arguments(), "--engine-option=sync=0")
         require(code == 64 and "durability" in err, f"exit {code}: {err}")
         bench = ("bench", "cluster", "--key-space=250", "--count=200")

@@ -121,7 +121,7 @@ def consistency_background_check_sets_the_old_rows_aside(engine):
         node = cluster.group(100)[1]
         lose_key(node, "k99")
         wait_for("a repair", lambda: status(node)["consistency"]["repairs"] == 1)
-        require("alarm damagedShard" in node.log_text(), "no alarm was logged")
+        node.wait_for_log("alarm damagedShard")
         (file,) = Path(node.directory, "set-aside").iterdir()
         rows = [row for row in map(json.loads, file.read_text().splitlines()) if row["kind"] == "key"]
         saved = {base64.b64decode(row["key"]).decode(): base64.b64decode(row["value"]).decode() for row in rows}

@@ -99,7 +99,7 @@ def a_node_changes_its_engine(engine):
         node.directory, node.engine = old, engine
         node.start()
         require(node.process.wait(timeout=60) != 0, "a server started on a directory that was converted")
-        require(f"was converted to {new}" in node.log_text(), node.log_text()[-300:])
+        node.wait_for_log(f"was converted to {new}")
         code, _, err = flotilla("snapshot", "convert", "--from", new, "--to", old, "--engine", engine)
         require(code == 1 and "not empty" in err, f"converted over a directory: {code} {err}")
         code, _, err = flotilla("snapshot", "convert", "--from", new, "--to", new + "-y", "--engine", "rockdb")
@@ -119,7 +119,7 @@ def no_server_runs_on_a_copy(engine):
         original, node.directory = node.directory, copy
         node.start()
         require(node.process.wait(timeout=60) != 0, "a server started on a copy")
-        require("is a copy of node 2 of group 100" in node.log_text(), node.log_text()[-300:])
+        node.wait_for_log("is a copy of node 2 of group 100")
         node.process = None
         node.directory = original
         node.start()

@@ -28,7 +28,7 @@ def small_disk_streams_compressed_rows_when_their_files_outgrow_it(engine):
         disks.leave_free(node, 60)
         cluster.run(*backup_command(cluster))
         cluster.run("snapshot", "verify", f"{cluster.path}/backup")
-        require("exporting without files" in node.log_text(), "the disk had space for the export")
+        node.wait_for_log("exporting without files")
         require("nearly full" not in node.log_text(), "the export filled the disk")
 
 

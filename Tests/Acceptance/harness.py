@@ -249,6 +249,10 @@ class Node:
         with open(self.log, errors="replace") as log:
             return log.read()
 
+    def wait_for_log(self, text):
+        """A thread writes the log, so a line can appear after the response to its request."""
+        wait_for(f"{text!r} in {self.log}", lambda: text in self.log_text(), 10)
+
 
 class Cluster:
     def __init__(self, engine="rocksdb", groups=(100, 101), replicas=3, controllers=3, shards=8, retain=10000,

@@ -406,7 +406,7 @@ def a_copy_needs_space_only_at_its_destination(engine):
                 require(code == 0, f"exit {code}: {err}")
                 if "exporting without files" in node.log_text():
                     break
-            require("exporting without files" in node.log_text(), "every copy fitted on the node's disk")
+            node.wait_for_log("exporting without files")
             require(values(cluster, out) == {f"key{n}": value for n in range(number + 1)}, "the streamed copy differs")
             cluster.run("kv", "put", "after", "v")
         finally:

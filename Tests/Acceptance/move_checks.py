@@ -190,7 +190,7 @@ def a_slow_leader_of_the_target_passes_its_office_on(engine):
         cluster.wait_replicas_agree(101)
         cluster.move(0, 101)
         wait_for("the shard", lambda: cluster.owners() == [101], 120)
-        require("transferring leadership" in slow.log_text(), "it has lost its office otherwise")
+        slow.wait_for_log("transferring leadership")
         require(cluster.contents() == keys, "contents differ")
 
 

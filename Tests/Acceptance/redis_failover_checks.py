@@ -68,7 +68,7 @@ def redis_clients_follow_shards_and_leaders(engine):
         def write(number):
             client, token, counter = None, new_session(ports[0]), f"counter {number}"
             while not stop.is_set():
-                key, value = f"writer {number} / {len(written[number])}", str(time.time())
+                key, value = f"writer {number} / {len(written[number])}", f"{number}.{len(written[number])}"
                 try:
                     client = client or connect()
                     client.set(key, value)
@@ -252,7 +252,8 @@ def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
                 client = redis.Redis(port=ports[turn % len(ports)], socket_timeout=5)
                 try:
                     while not stop.is_set():
-                        key, value = f"plain {len(written)}", str(time.time())
+                        # A retry has the same value, because a SET that timed out may still be executed.
+                        key, value = f"plain {len(written)}", str(len(written))
                         client.set(key, value)
                         if (found := client.get(key)) != value.encode():
                             failures.append(f"{key} is {found!r}, not {value}")
@@ -278,6 +279,7 @@ def a_node_answers_for_all_and_a_numbered_write_happens_once(engine):
                 wait_for("counts after a leader's end", lambda: failures or all(
                     now > then + 20 for now, then in zip([*counts, len(written)], before)))
                 leader.start()
+                cluster.ready()
         finally:
             stop.set()
             for thread in threads:

@@ -75,7 +75,7 @@ def redis_pubsub_across_hosts(engine):
             slow.ask("SUBSCRIBE", "flood")
             counts = [publisher.ask("PUBLISH", "flood", bytes(4 << 20)) for _ in range(16)]
             equal((counts[0], counts[-1]), (b":1", b":0"))
-            require("fast enough" in far.log_text(), "the slow subscriber must be closed")
+            far.wait_for_log("fast enough")
 
             far.signal(signal.SIGSTOP)
             publisher.ask("PUBLISH", "other", "x")

@@ -200,7 +200,7 @@ def one_survivor_goes_on_for_a_group_that_lost_its_quorum(engine):
         wait_for("the map to name the survivor alone", lambda: cluster.query()["groups"]["100"] == [survivor.address])
         cluster.ready()
         require(cluster.contents() == keys, "contents differ")
-        require("by force" in survivor.log_text(), "the log doesn't say what was done")
+        survivor.wait_for_log("by force")
         # An old member that comes back isn't heard (alone it can't do worse).
         term = cluster.status(100)[0]["term"]
         os.remove(lost[0].log)
@@ -252,7 +252,7 @@ def a_survivor_that_slept_through_a_move_does_not_serve_the_shard(engine):
         wait_for("the shard to be frozen", lambda: any(
             row["shardId"] == 0 and row["state"] == "BePulling"
             for node in cluster.status(source) for row in node["shards"]))
-        require("has no record of the migration" in sleeper.log_text(), "the log doesn't say why")
+        sleeper.wait_for_log("has no record of the migration")
         cluster.ready()
         require(set(cluster.contents().values()) == {"after"}, "an old value is served")
         stub = rpc.Kv(sleeper.address)

@@ -217,7 +217,7 @@ def a_node_at_another_address_says_so_and_is_found_by_an_update(engine):
         cluster.addresses[100][1] = f"127.0.0.1:{free_ports(1)[0]}"
         node.start()
         wait_for("the line that says so", lambda: f"the group knows this node at {old}" in node.log_text())
-        require(f"member update 1 {node.address}" in node.log_text(), "the line doesn't name the remedy")
+        node.wait_for_log(f"member update 1 {node.address}")
         leader = cluster.leader(100)
         cluster.run("group", "member", "update", "1", node.address, "--node", leader.address)
         wait_for("the map to follow", lambda: node.address in cluster.query()["groups"]["100"])

@@ -82,6 +82,7 @@ DEFAULT_TIMERS = {
     "a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced",
     "a_leader_whose_disk_alone_stalls_hands_over",
     "a_move_converges_under_writers_at_full_rate",
+    "a_node_answers_for_all_and_a_numbered_write_happens_once",
     "a_paused_leader_never_answers_an_old_value",
     "a_removal_that_would_leave_no_quorum_is_refused",
     "a_source_whose_leader_hangs_does_not_hold_a_move_up",

@@ -155,7 +155,7 @@ def upgrade_replica_stops_at_unknown_entry(engine):
         wait_for("failed readiness", lambda: fetch("/readyz").startswith(f"503 stopped applying at index {index}"))
         require(cluster.status(100)[0]["lastApplied"] == index - 1, "the entry was skipped")
         require('flotilla_server_alarm{kind="unsupportedEntry"} 1' in fetch("/metrics"), "no alarm in /metrics")
-        require("alarm unsupportedEntry" in node.log_text(), "no alarm in the log")
+        node.wait_for_log("alarm unsupportedEntry")
         node.kill(signal.SIGTERM)
         # Stands in for a build that understands the entry.
         with StoredRows(node) as rows:
