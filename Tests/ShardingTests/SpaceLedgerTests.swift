@@ -22,7 +22,7 @@ import Testing
 
     @Test mutating func aWriteCountsUntilTheSmallestDiskHasAppliedIt() {
         measure([SpaceReport(.normal, budgetBytes: 100, applied: 1)])
-        #expect([verdict(100), verdict(101)] == [.admitted, .refused] && ledger.limitedPeers == [ids[1]])
+        #expect([verdict(100), verdict(101)] == [.admitted, .refused] && ledger.peersToProbe == [ids[1]])
         ledger.reserve(60)
         ledger.release(60)
         measure([SpaceReport(.normal, budgetBytes: 100, applied: 1)], commit: 2)
@@ -54,6 +54,25 @@ import Testing
         measure([nil])
         #expect(verdict(101) == .admitted)
         measure([small])
+        #expect(verdict(101) == .refused)
+    }
+
+    @Test mutating func aVoterIsProbedUntilItHasMeasuredItsDisk() {
+        measure([nil])
+        #expect(ledger.peersToProbe == [ids[1]])
+        measure([.unmeasured(isShortOfSpace: false)])
+        #expect(ledger.peersToProbe == [ids[1]] && verdict(1 << 40) == .admitted)
+        measure([SpaceReport(.normal, budgetBytes: .max, applied: 1)])
+        #expect(ledger.peersToProbe.isEmpty)
+        ledger.noteUnreachable(ids[1])
+        #expect(ledger.peersToProbe == [ids[1]])
+    }
+
+    @Test mutating func aLearnersReportCountsFromItsPromotion() {
+        ledger.mark(commit: 1, released: 0, expanded: 0, voters: [ids[0], ids[2]])
+        ledger.record(SpaceReport(.normal, budgetBytes: 100, applied: 1), of: ids[1], now: 0)
+        #expect(verdict(101) == .admitted)
+        measure([nil])
         #expect(verdict(101) == .refused)
     }
 

@@ -10,6 +10,8 @@ internal import Synchronization
 extension Node {
     /// Between reports while writes are spending a small budget.
     private static var busySpaceInterval: Milliseconds { 25 }
+    /// Longer than the 50 ms for which a failed connection refuses calls.
+    private static var probeRetryDelay: Duration { .milliseconds(60) }
 
     /// Returns when the task is cancelled.
     func watchSpace(of host: ReplicaHost<Machine>) async {
@@ -17,19 +19,31 @@ extension Node {
             tasks.addTask {
                 await self.repeatWhileWriting(host) { _ = try? await offload { self.measureSpace(host) } }
             }
+            tasks.addTask { await self.probeStartedPeers() }
             let probed = Mutex<Set<ReplicaID>>([])
             // The peer probe renews all reports, but only every few seconds.
             await repeatWhileWriting(host) {
                 guard host.status.role == .leader else { return }
-                let limited = space.account.withLedger { $0.limitedPeers }
+                let peers = space.account.withLedger { $0.peersToProbe }
                 // An unreachable peer must not delay the reports of the others.
-                for member in fellows where limited.contains(member.id) {
+                for member in fellows where peers.contains(member.id) {
                     guard probed.withLock({ $0.insert(member.id).inserted }) else { continue }
                     tasks.addTask { @Sendable in
                         _ = await self.probe(member)
                         probed.withLock { _ = $0.remove(member.id) }
                     }
                 }
+            }
+        }
+    }
+
+    /// A replica identifies its peers right after its first measurement. Probing it in return makes its disk count at once.
+    private func probeStartedPeers() async {
+        for await peer in space.callers.stream {
+            guard let member = fellows.first(where: { $0.id == peer }) else { continue }
+            for _ in 0..<2 where space.account.withLedger({ $0.lacksReport(of: peer) }) {
+                _ = await probe(member)
+                try? await Task.sleep(for: Self.probeRetryDelay)
             }
         }
     }

@@ -365,7 +365,12 @@ final class Node<Machine: StateMachine>: Sendable {
     func unfollow(_ number: UInt64) { state.withLock { $0.followers[number] = nil } }
 
     /// A node of this group has asked who this one is.
-    func wasAsked(by peer: ReplicaID) { state.withLock { $0.wake }?.yield(.asked(by: peer)) }
+    func wasAsked(by peer: ReplicaID) {
+        state.withLock { $0.wake }?.yield(.asked(by: peer))
+        if space.report != nil, space.account.withLedger({ $0.lacksReport(of: peer) }) {
+            space.callers.continuation.yield(peer)
+        }
+    }
 
     private func observe(_ event: ReplicaEvent) {
         defer {

@@ -2,10 +2,9 @@ internal import FlotillaSharding
 internal import Wire
 
 extension SpaceReport {
-    /// A peer that sends no report limits writes only if it is short of space and the quorum needs it.
     init(of response: Flotilla_V1_IdentifyResponse) {
         guard response.hasSpace else {
-            self.init(response.shortOfSpace ? .filledByOthers : .normal, budgetBytes: .max, applied: .max)
+            self = .unmeasured(isShortOfSpace: response.shortOfSpace)
             return
         }
         let wire = response.space

@@ -35,6 +35,9 @@ package final class SpaceGuard: Sendable {
     private let lowBytes: UInt64
     private let state: Mutex<State>
     let account: SpaceAccount
+    /// The peers that have sent `Identify` while the ledger lacked their report.
+    let callers: (stream: AsyncStream<ReplicaID>, continuation: AsyncStream<ReplicaID>.Continuation) =
+        AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(16))
     /// For transfers.
     let room: DiskRoom
     private let shortages: Mutex<Shortages> = Mutex(Shortages())

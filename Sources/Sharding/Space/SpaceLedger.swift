@@ -52,9 +52,18 @@ package struct SpaceLedger: Sendable {
     package init(id: ReplicaID) { self.id = id }
 
     package var bytesInFlight: Int { reserved - released }
-    /// The other voters whose reports must be renewed often.
-    package var limitedPeers: [ReplicaID] {
-        voters.filter { $0 != id && replicas[$0]?.report.budgetBytes ?? .max < SpaceReport.ampleBytes }
+    /// The other voters whose reports are missing, or must be renewed often.
+    package var peersToProbe: [ReplicaID] {
+        voters.filter { $0 != id && measuredBudget(of: $0) ?? 0 < SpaceReport.ampleBytes }
+    }
+
+    package func lacksReport(of replica: ReplicaID) -> Bool { measuredBudget(of: replica) == nil }
+
+    private func measuredBudget(of replica: ReplicaID) -> Int? {
+        guard let report = replicas[replica]?.report, report.isMeasured, !unreachable.contains(replica) else {
+            return nil
+        }
+        return report.budgetBytes
     }
 
     // MARK: - Measurements
@@ -76,16 +85,16 @@ package struct SpaceLedger: Sendable {
             progressedAt = last.progressedAt
         }
         replicas[replica] = Replica(report: report, mark: mark, receivedAt: now, progressedAt: progressedAt)
-        replicas = replicas.filter {
-            $0.key == id || voters.contains($0.key) && now < $0.value.receivedAt + Self.reportLifetime
-        }
+        replicas = replicas.filter { $0.key == id || now < $0.value.receivedAt + Self.reportLifetime }
+        // A learner's report is kept for its promotion.
+        let voting = replicas.filter { $0.key == id || voters.contains($0.key) }
         // Refusing writes does not help a follower that applies no deletes, or whose disk holds other files.
-        let healthy = replicas.filter {
+        let healthy = voting.filter {
             $0.key == id
                 || !unreachable.contains($0.key) && $0.value.report.level != .filledByOthers
                     && now < $0.value.progressedAt + Self.stallTime
         }
-        limit(by: Array((healthy.count > voters.count / 2 ? healthy : replicas).values))
+        limit(by: Array((healthy.count > voters.count / 2 ? healthy : voting).values))
     }
 
     /// The replica is unreachable, so its budget would never be renewed. It takes effect with the next report.

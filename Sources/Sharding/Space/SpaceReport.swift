@@ -34,4 +34,12 @@ package struct SpaceReport: Sendable, Equatable {
         (self.level, self.rowBytesMax, self.applied) = (level, rowBytesMax, applied)
         self.budgetBytes = min(budgetBytes, Self.unlimitedBytes)
     }
+
+    /// For a peer that responds without a report, because it is still starting or runs an old release. It limits writes
+    /// only if it is short of space and the quorum needs it.
+    package static func unmeasured(isShortOfSpace: Bool) -> SpaceReport {
+        SpaceReport(isShortOfSpace ? .filledByOthers : .normal, budgetBytes: .max, applied: .max)
+    }
+
+    var isMeasured: Bool { applied != .max }
 }
