@@ -1,7 +1,9 @@
 """Deleting keys frees a disk that Flotilla has filled, without a restart."""
 
 import os
+import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import check
@@ -41,6 +43,19 @@ def full_disk_of_a_follower_limits_its_leader(engine):
     with small_disks(engine, [4000, 280, 4000]) as disks:
         disks.cluster.run("group", "transfer-leader", "--gid", "100", "--to", "0")
         copy_until_refused(disks)
+
+
+@check(["mixed"], slow=SLOW)
+def full_disk_of_a_follower_counts_after_a_missed_probe(engine):
+    with small_disks(engine, [4000, 4000, -4]) as disks:
+        wait_for("a leader with space", lambda: disks.cluster.leader(100) is not disks.nodes[2])
+        disks.line, put = disks.connect(), [("SET", "key", "x")]
+        wait_for("a refusal", lambda: not disks.offer(put)[0])
+        # Longer than a probe's timeout, and shorter than the election timeout.
+        end = time.monotonic() + 2.5
+        disks.nodes[2].signal(signal.SIGSTOP)
+        wait_for("writes without the stopped follower", lambda: disks.offer(put)[0])
+        require(time.monotonic() > end, "the leader ignored the full disk before the election timeout")
 
 
 @check(["lmdb"], slow=SLOW)

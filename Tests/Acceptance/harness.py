@@ -350,6 +350,7 @@ class Cluster:
             if join and groups:
                 self.run("controller", "join", *groups, timeout=60)
             self.ready()
+            wait_for("every replica to know its leader", self.all_know_a_leader)
             if self.resp_ports:
                 wait_for("the groups to activate their version", self.has_one_version, 60)
         except BaseException:
@@ -362,6 +363,11 @@ class Cluster:
         """Every shard is served and nothing is on the move."""
         wait_for("settled shards", lambda: self.settled(), 60)
         wait_for("answers of every shard", lambda: self.cli("kv", "scan", "--limit", "1", "--timeout", "5")[0] == 0, 60)
+
+    def all_know_a_leader(self):
+        """A quorum can serve before the last replica has started."""
+        running = [node.address for node in self.nodes if node.process and node.process.poll() is None]
+        return sum(status.HasField("leader_id") for status in self.probe.statuses(running, brief=True)) == len(running)
 
     def has_one_version(self):
         """Until then, a new group refuses newer Redis commands with TRYAGAIN."""

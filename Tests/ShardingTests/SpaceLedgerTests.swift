@@ -6,6 +6,7 @@ import Testing
 @Suite struct SpaceLedgerTests {
     private let ids: [ReplicaID] = [ReplicaID(1), ReplicaID(2), ReplicaID(3)]
     private var ledger: SpaceLedger = SpaceLedger(id: ReplicaID(1))
+    private var probed: [ReplicaID] { ids.filter(ledger.needsProbe) }
 
     /// The leader and the members without a given report have ample space.
     private mutating func measure(_ followers: [SpaceReport?], commit: LogIndex = 1, now: Milliseconds = 0) {
@@ -22,7 +23,7 @@ import Testing
 
     @Test mutating func aWriteCountsUntilTheSmallestDiskHasAppliedIt() {
         measure([SpaceReport(.normal, budgetBytes: 100, applied: 1)])
-        #expect([verdict(100), verdict(101)] == [.admitted, .refused] && ledger.peersToProbe == [ids[1]])
+        #expect([verdict(100), verdict(101)] == [.admitted, .refused] && probed == [ids[1]])
         ledger.reserve(60)
         ledger.release(60)
         measure([SpaceReport(.normal, budgetBytes: 100, applied: 1)], commit: 2)
@@ -59,19 +60,19 @@ import Testing
 
     @Test mutating func aVoterIsProbedUntilItHasMeasuredItsDisk() {
         measure([nil])
-        #expect(ledger.peersToProbe == [ids[1]])
+        #expect(probed == [ids[1]])
         measure([.unmeasured(isShortOfSpace: false)])
-        #expect(ledger.peersToProbe == [ids[1]] && verdict(1 << 40) == .admitted)
+        #expect(probed == [ids[1]] && verdict(1 << 40) == .admitted)
         measure([SpaceReport(.normal, budgetBytes: .max, applied: 1)])
-        #expect(ledger.peersToProbe.isEmpty)
+        #expect(probed.isEmpty)
         ledger.noteUnreachable(ids[1])
-        #expect(ledger.peersToProbe == [ids[1]])
+        #expect(probed == [ids[1]])
     }
 
     @Test mutating func aLearnersReportCountsFromItsPromotion() {
         ledger.mark(commit: 1, released: 0, expanded: 0, voters: [ids[0], ids[2]])
         ledger.record(SpaceReport(.normal, budgetBytes: 100, applied: 1), of: ids[1], now: 0)
-        #expect(verdict(101) == .admitted)
+        #expect(verdict(101) == .admitted && probed.contains(ids[1]))
         measure([nil])
         #expect(verdict(101) == .refused)
     }

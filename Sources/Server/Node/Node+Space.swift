@@ -24,9 +24,8 @@ extension Node {
             // The peer probe renews all reports, but only every few seconds.
             await repeatWhileWriting(host) {
                 guard host.status.role == .leader else { return }
-                let peers = space.account.withLedger { $0.peersToProbe }
                 // An unreachable peer must not delay the reports of the others.
-                for member in fellows where peers.contains(member.id) {
+                for member in fellows where space.account.withLedger({ $0.needsProbe(member.id) }) {
                     guard probed.withLock({ $0.insert(member.id).inserted }) else { continue }
                     tasks.addTask { @Sendable in
                         _ = await self.probe(member)
@@ -41,9 +40,9 @@ extension Node {
     private func probeStartedPeers() async {
         for await peer in space.callers.stream {
             guard let member = fellows.first(where: { $0.id == peer }) else { continue }
-            for _ in 0..<2 where space.account.withLedger({ $0.lacksReport(of: peer) }) {
+            for attempt in 0..<2 where space.account.withLedger({ $0.lacksReport(of: peer) }) {
+                if attempt > 0 { try? await Task.sleep(for: Self.probeRetryDelay) }
                 _ = await probe(member)
-                try? await Task.sleep(for: Self.probeRetryDelay)
             }
         }
     }
@@ -53,7 +52,8 @@ extension Node {
         let found = await identify(address(of: member))
         if let report = found?.space, found?.id == member.id {
             space.account.withLedger { $0.record(report, of: member.id, now: HostClock.monotonic()) }
-        } else if found == nil {
+        } else if found == nil, host?.status.live.contains(member.id) != true {
+            // A busy follower can miss a probe and still store every entry.
             space.account.withLedger { $0.noteUnreachable(member.id) }
         }
         return found

@@ -52,10 +52,9 @@ package struct SpaceLedger: Sendable {
     package init(id: ReplicaID) { self.id = id }
 
     package var bytesInFlight: Int { reserved - released }
-    /// The other voters whose reports are missing, or must be renewed often.
-    package var peersToProbe: [ReplicaID] {
-        voters.filter { $0 != id && measuredBudget(of: $0) ?? 0 < SpaceReport.ampleBytes }
-    }
+
+    /// Whether the replica's report is missing, or must be renewed often.
+    package func needsProbe(_ replica: ReplicaID) -> Bool { measuredBudget(of: replica) ?? 0 < SpaceReport.ampleBytes }
 
     package func lacksReport(of replica: ReplicaID) -> Bool { measuredBudget(of: replica) == nil }
 
