@@ -328,9 +328,10 @@ def a_leader_short_of_disk_gives_way_to_who_has_room(engine):
             cluster.up()
             cluster.run("kv", "put", "before", "v")
             leader = cluster.leader(100)
-            free = os.statvfs(leader.directory)
-            with open(os.path.join(leader.directory, "others"), "wb") as file:
-                os.posix_fallocate(file.fileno(), 0, free.f_bavail * free.f_frsize - (8 << 20))
+            # In one step: a disk that is measured while it fills can make the group refuse writes until the next report.
+            space = os.statvfs(leader.directory)
+            size = (space.f_blocks - space.f_bavail) * space.f_frsize + (8 << 20)
+            subprocess.run(["mount", "-o", f"remount,size={size}", leader.directory], check=True)
             wait_for("another leader", lambda: cluster.leader(100) is not leader, 60)
             cluster.run("kv", "put", "after", "v", "--timeout", "20")
             require(cluster.get("before") == "v" and cluster.get("after") == "v", "a value is not there")
