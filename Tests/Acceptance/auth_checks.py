@@ -38,7 +38,6 @@ def auth_passwords_revocation_and_audit(engine):
         cluster.add_user("default", "--read", "a/")
         cluster.enable()
         cluster.refuses("last admin", "user", "remove", "admin")
-        idle = [cluster.connect("anonymous", port) for port in (node.resp_port, node.address.split(":")[1])]
 
         cluster.run("kv", "put", "a/1", "v", env=KIM)
         cluster.refuses('may not write the key "b"', "kv", "put", "b", "v", env=KIM)
@@ -107,6 +106,9 @@ def auth_passwords_revocation_and_audit(engine):
             error = kv_pb2.SessionResponse.FromString(next(stream)).responses[0].error.message
             require(error.split(":")[0] == grpc_error, error)
 
+        open_connections_get(b"v", "")
+        # Opened last, so that the other connections are past their login timeout before the password changes.
+        idle = [cluster.connect("anonymous", port) for port in (node.resp_port, node.address.split(":")[1])]
         for connection in idle:
             while connection.recv(4096):
                 pass
