@@ -28,6 +28,7 @@ extension Node {
     func change(_ asked: MemberChange) async throws -> GroupMembers {
         guard let host else { throw unavailable() }
         guard host.status.role == .leader else { throw notLeader() }
+        let prepared = preparedVersion
         let change: MembershipChange
         let target: ReplicaID
         /// Whose vote the change is to bring; `nil` when a member goes.
@@ -66,6 +67,9 @@ extension Node {
             change = .remove(target)
         }
         if case .remove(_, force: true) = asked {} else { try await checkConsent(host.status) }
+        guard prepared == preparedVersion else {
+            throw KvError(.busy, "an upgrade is being finalized; try again", retryAfterMilliseconds: 200)
+        }
         switch await host.change(change) {
         case .success: break
         case .failure(.notLeader): throw notLeader()
@@ -193,6 +197,7 @@ extension Node {
                 directory, and repeat the command
                 """)
         }
+        if !answer.wasMember { try await prepareNewMember(answer, at: address) }
         return answer.answer.incarnation
     }
 }

@@ -59,6 +59,21 @@ extension Node {
         try VersionGate.checkBuild(of: "the node at \(address)", supports: peer.newestVersion, needs: preparedVersion)
     }
 
+    /// Raises the directory format of a node that is about to join.
+    ///
+    /// Its snapshot does not suffice: one from an earlier attempt may still arrive, and the log then brings the activation.
+    func prepareNewMember(_ peer: Identified, at address: String) async throws(KvError) {
+        // Earlier builds refuse the request until they have joined.
+        guard peer.newestVersion >= .v5 else { return }
+        let prepared = await UpgradeCalls(security: options.outgoing).prepare(preparedVersion, of: party, at: address)
+        guard prepared == peer.answer.incarnation else {
+            throw KvError(
+                .unavailable,
+                "the node at \(address) could not prepare its directory; check its disk, and that it is of this cluster"
+            )
+        }
+    }
+
     /// Reports members that run cada8d8. They cannot decode this build's Raft messages, so they receive no entries.
     func reportUnsupportedPeers(_ addresses: [String]) {
         alarms[.unsupportedPeer] =

@@ -204,6 +204,7 @@ extension World {
             // A former member could catch up without a snapshot. A real leader refuses every such directory.
             if options.upgrades, nodes[node].directory.hasJoined, nodes[node].directory.prepared < .newest { return }
             if nodes[node].life == 0 { try start(node) }
+            guard prepare(nodes[leader].directory.prepared, on: node) else { return }
             post(
                 .change(.add(id, address: nodes[node].address, incarnation: nodes[node].incarnation)), to: leader)
             note(leader, "add \(nodes[node].name)")

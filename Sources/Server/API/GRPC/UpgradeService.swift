@@ -25,7 +25,9 @@ struct UpgradeService<Machine: StateMachine>: Flotilla_V1_Upgrade.SimpleServiceP
     func prepare(
         request: Flotilla_V1_VersionRequest, context: ServerContext
     ) async throws -> Flotilla_V1_PrepareResponse {
-        try node.check(Party(request.party))
+        let party = Party(request.party)
+        // A node that is about to join knows no cluster yet.
+        if !node.clusterID.isEmpty || party.gid != node.options.gid { try node.check(party) }
         do { try await node.prepare(for: ClusterVersion(rawValue: request.version)) } catch let error as EngineError {
             throw KvError(.failedPrecondition, "cannot prepare \(node.options.address): \(error)")
         }
