@@ -2,6 +2,7 @@ import ArgumentParser
 import FlotillaCommandSupport
 import FlotillaOpenSSL
 import FlotillaTLS
+import Glibc
 import Keyspace
 import Logging
 
@@ -33,9 +34,12 @@ struct ServerTLSOptions: ParsableArguments {
         }
     }
 
-    /// `nil` without TLS options.
+    /// `nil` without TLS options. From here on, SIGHUP only reloads the files.
     func load(mode: ServerTLS.Mode = .require, nodeAddress: Address? = nil, log: SecurityLog) throws -> ServerTLS? {
-        guard let files else { return nil }
+        guard let files else {
+            signal(SIGHUP, SIG_IGN)
+            return nil
+        }
         let store = try CertificateStore(files, verifier: .openSSL, nodeAddress: nodeAddress, log: log)
         store.reloadOnHangup()
         return ServerTLS(store, mode: mode)
