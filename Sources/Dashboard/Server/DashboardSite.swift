@@ -1,5 +1,6 @@
 internal import FlotillaDashboardModel
 package import FlotillaHTTPService
+internal import FlotillaTLS
 internal import FoundationEssentials
 package import Logging
 
@@ -15,7 +16,9 @@ package struct DashboardSite: Sendable {
         routes = Routes(
             logins: Logins(options, observer: observer), poller: Poller(observer, settings, log: log),
             allowActions: options.allowActions, listHosts: options.listHosts,
-            requests: RequestGuard(hosts: options.hosts + [ProcessInfo.processInfo.hostName]))
+            requests: RequestGuard(hosts: options.hosts + [ProcessInfo.processInfo.hostName]) { [tls = options.tls] in
+                tls?.certificates.names(host: $0) == true
+            })
     }
 
     /// The response to a malformed request.

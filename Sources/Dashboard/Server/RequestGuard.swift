@@ -5,15 +5,19 @@ internal import Keyspace
 package struct RequestGuard: Sendable {
     /// Names that this dashboard goes by.
     var hosts: Set<String>
+    /// Whether the server's certificate has the name, as it has a load balancer's.
+    private let isCertified: @Sendable (String) -> Bool
 
-    package init(hosts: [String]) { self.hosts = Set(hosts.map { $0.lowercased() } + ["localhost"]) }
+    package init(hosts: [String], isCertified: @escaping @Sendable (String) -> Bool = { _ in false }) {
+        (self.hosts, self.isCertified) = (Set(hosts.map { $0.lowercased() } + ["localhost"]), isCertified)
+    }
 
     /// Why the request must not be answered at all: a name that somebody else has pointed at this address (DNS
     /// rebinding) would make their page one of ours.
     package func misdirection(_ question: HTTPQuestion) -> String? {
         guard let host = question.headers["host"], !host.isEmpty else { return "the request has no Host header" }
         let name = Self.name(host).lowercased()
-        if Self.isNumeric(name) || hosts.contains(name) { return nil }
+        if Self.isNumeric(name) || hosts.contains(name) || isCertified(name) { return nil }
         return """
             host name "\(name)" is not allowed; use the dashboard's IP address, or start it with --allow-host \
             \(name)

@@ -47,6 +47,9 @@ package final class CertificateStore: Sendable {
 
     var current: LoadedCertificates { state.withLock { $0.loaded } }
 
+    /// Whether the certificate in use is valid for this host name.
+    package func names(host: String) -> Bool { current.chain.first?.names(host: host) ?? false }
+
     package var status: Status {
         state.withLock { state in
             Status(
