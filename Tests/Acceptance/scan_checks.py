@@ -1,9 +1,12 @@
 """Scans over all shards: `ScanRange` and the client that uses it."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 from checks import check
-from harness import Cluster, require
+from gateway_checks import paused
+from harness import require
+from managed_cluster import ManagedCluster
 from rpc import Kv, kv_pb2, status_pb2, unary
 
 
@@ -22,30 +25,33 @@ def scan_through(node, **fields):
 def scan_range_is_complete_on_any_node_during_migration_and_failover(engine):
     # Together, the large values exceed gRPC's default message limit.
     pairs = [(f"key{number:04}", "v" * 400_000 if number < 12 else str(number)) for number in range(1200)]
-    with Cluster(engine, controllers=1).up() as cluster, ThreadPoolExecutor() as pool:
+    with ManagedCluster(engine, hosts=4).up() as cluster, ThreadPoolExecutor() as pool:
         cluster.put_many(pairs)
-        for node in cluster.nodes:
+        replicas = [host.replica(gid) for gid in set(cluster.owners()) for host in cluster.group(gid)]
+        for node in [*cluster.hosts, *replicas[:3], cluster.leader(0).replica(0)]:
             require(scan_through(node) == pairs, f"the scan through {node.address} differs")
         require(list(cluster.contents().items()) == pairs, "kv scan differs")
         statuses = [unary(node.address, "Status/Node", status_pb2.NodeStatusRequest(), status_pb2.NodeStatus)
-                    for node in cluster.nodes]
+                    for node in replicas]
         read = {shard.shard for status in statuses for shard in status.shards if shard.reads}
         require(len(read) == cluster.shards, f"only the shards {read} have counted the scans")
 
         def disturb():
             for shard, gid in enumerate(cluster.owners()[:4]):
-                cluster.move(shard, 201 - gid)
+                cluster.move(shard, 100 + (gid + 1) % 4)
             cluster.wait_settled()
-            cluster.leader(101).kill()
+            cluster.kill_leader(101)
             cluster.leader(101)
 
         faults = pool.submit(disturb)
         while not faults.done():
-            for node in cluster.nodes[:2]:
+            for node in cluster.hosts[:2]:
                 found = scan_through(node, start=b"key0100", end=b"key0400", limit=20)
                 require(found == pairs[100:400], f"{node.address} returned {len(found)} pairs")
             keys = cluster.run("kv", "scan", "--keys-only", "--limit", "1100").decode().split()
             require(keys == [key for key, _ in pairs[:1100]], "kv scan differs during the faults")
         faults.result()
-        cluster.nodes[0].kill()
-        require(scan_through(cluster.nodes[1]) == pairs, "the scan differs without the controller")
+        with ExitStack() as pauses:
+            for host in cluster.group(0):
+                pauses.enter_context(paused(host, 0))
+            require(scan_through(cluster.host) == pairs, "the scan differs without the controller")

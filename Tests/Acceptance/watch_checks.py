@@ -14,10 +14,9 @@ import grpc
 
 from auth_cluster import PASSWORD, SecureHosts
 from checks import check
-from harness import PROGRAM, ROOT, Cluster, Writers, require, wait_for
-from managed_cluster import one_host, two_groups
+from harness import PROGRAM, ROOT, Writers, require, wait_for
+from managed_cluster import ManagedCluster, one_host, two_groups
 from redis_checks import Line
-from restore_checks import restore, stop
 from rpc import watch_pb2
 from small_disks import small_disks
 
@@ -62,10 +61,6 @@ def stream(channel, **fields):
     return call(watch_pb2.WatchRequest(**fields).SerializeToString(), timeout=90)
 
 
-def one_group(engine, replicas=1):
-    return Cluster(engine, groups=(100,), replicas=replicas, controllers=1, shards=4, resp=["--resp-proxy"])
-
-
 @check(["mixed"])
 def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
     with two_groups(engine, replicas=3).up() as cluster:
@@ -102,8 +97,8 @@ def watch_mirror_equals_a_scan_after_kills_and_migrations(engine):
 
 @check(["lmdb"])
 def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
-    with one_group(engine, replicas=2).up() as cluster, one_group("sqlite") as restored:
-        node, lost = cluster.group(100)
+    with ManagedCluster(engine, hosts=2, mode="proxy").up() as cluster, one_host("sqlite") as restored:
+        node, lost = cluster.hosts
         with watching(cluster, "k") as watch, Line(node.resp_port) as line:
             line.pipeline(("HSET", "k", "a", "1"), ("SET", "k", b"\xff", "PX", "50"))
             changed, put, expired = watch.events(3)
@@ -112,15 +107,13 @@ def watch_tokens_expire_after_a_restore_or_a_forced_recovery(engine):
         require(cluster.cli("kv", "watch", "k", "--from", token[:-1])[0] == 64, "a truncated token is accepted")
         cluster.run("backup", "create", "--controllers", cluster.endpoints, "--out", f"{cluster.path}/backup")
         cluster.run("snapshot", "verify", f"{cluster.path}/backup")
-        require(restore(f"{cluster.path}/backup", f"{restored.path}/new", restored, "sqlite")[0] == 0, "restore")
-        for new in restored.nodes:
-            new.directory = f"{restored.path}/new/{os.path.basename(new.directory)}"
-        stop([node, lost])
-        cluster.nodes.remove(lost)
-        cluster.run("group", "recover", "--db", node.directory, "--force-new-membership")
+        restored.up(backup=f"{cluster.path}/backup")
+        lost.crash()
+        for directory in node.stop():
+            cluster.run("group", "recover", "--db", directory, "--force-new-membership")
+        node.start()
+        cluster.ready()
         for each in (cluster, restored):
-            each.start()
-            each.ready()
             with watching(each, "k") as watch:
                 code, _, error = each.cli("kv", "watch", "k", "--from", token)
                 require(code == 2 and "list again" in error, f"exit {code}: {error}")
