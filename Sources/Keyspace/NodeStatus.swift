@@ -17,7 +17,7 @@ public struct NodeStatus: Sendable, Equatable {
         public var isVoter: Bool
         /// In a leader's report: up to where the member's log is known to be the leader's.
         public var matchIndex: UInt64
-        /// In a leader's report: the member has not responded within an election timeout.
+        /// In a leader's report: the member has not responded within two election timeouts.
         public var isInactive: Bool = false
 
         public init(id: UInt64, address: String, isVoter: Bool, matchIndex: UInt64 = 0) {
@@ -179,6 +179,8 @@ public struct NodeStatus: Sendable, Equatable {
     public var hotKeys: [HotKey] = []
     public var transfers: [Transfer] = []
     package var copySteps: [CopyStep] = []
+    /// Bytes of snapshots and shards that it has transferred or verified. A change shows that a transfer advances.
+    package var transferredBytes: UInt64 = 0
     /// Of a leader: shards that its group brings home, and those that have arrived lately, the last one first.
     public var arrivals: [Arrival] = []
     public var arrived: [Arrived] = []

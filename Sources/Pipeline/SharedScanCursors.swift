@@ -10,4 +10,8 @@ package final class SharedScanCursors: ScanCursorStore {
 
     package func keep(_ position: ScanCursors.Position) -> UInt64 { cursors.withLock { $0.keep(position) } }
     package func resume(_ cursor: UInt64) -> ScanCursors.Position? { cursors.withLock { $0.resume(cursor) } }
+    package func resumeIssued(_ cursor: UInt64) -> ScanCursors.Position? {
+        cursors.withLock { $0.resumeIssued(cursor) }
+    }
+    package func adopt(_ cursor: UInt64, after key: [UInt8]) { cursors.withLock { $0.adopt(cursor, after: key) } }
 }

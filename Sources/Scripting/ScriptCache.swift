@@ -3,7 +3,7 @@ internal import FlotillaDataModel
 internal import FlotillaHashing
 internal import Synchronization
 
-/// A node's scripts by SHA-1. It is not replicated: clients load a script again after `NOSCRIPT`.
+/// A node's scripts by SHA-1. They are not stored on disk.
 package final class ScriptCache: ScriptStore {
     private static let bytesMax: Int = 32 << 20
     private static let entryOverhead: Int = 2 << 10
@@ -29,6 +29,10 @@ package final class ScriptCache: ScriptStore {
     package init() {}
 
     package static func name(of source: [UInt8]) -> String { Hashing.sha1(source).hexadecimal }
+
+    package var sourcesByRecentUse: [[UInt8]] {
+        state.withLock { $0.entries }.values.sorted { $0.usedAt > $1.usedAt }.map { $0.source }
+    }
 
     package func source(named name: String) -> [UInt8]? { state.withLock { $0.use(name) } }
     package func remove(_ name: String) { state.withLock { $0.remove(name) } }

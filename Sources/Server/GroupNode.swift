@@ -54,6 +54,7 @@ public final class GroupNode: Sendable {
         let watches = WatchHub(pipeline)
         forwarder = host.forwarder
         let (broker, waits) = (PubSubBroker(group), pipeline.waits)
+        let caches = SharedCaches(group, pipeline.cursors)
         let notifier = KeyspaceNotifier(group, broker, feed: feed) { controllers }
         @Sendable func adopt(_ map: ShardMap) {
             // First, because CONFIG SET returns once the pipeline has the map.
@@ -78,14 +79,14 @@ public final class GroupNode: Sendable {
                 KvService(handler: pipeline), WatchService(hub: watches), ReplicaService(pages: pages),
                 status, UpgradeService(node: node, controller: nil), ConsistencyService(comparer: source.comparer),
                 AuthService(node: node, editor: nil),
-                RelayService(backend: group, broker: broker, notifier: notifier, waits: waits),
+                RelayService(backend: group, broker: broker, notifier: notifier, waits: waits, caches: caches),
             ], connectionsMax: descriptors.grpc, memory: memory, work: node.work,
             isReady: { await node.readinessProblems().isEmpty })
         do {
             http = try await status.serveHTTP(pages, connectionsMax: descriptors.http, memory: memory)
             if let meters, let port = options.respPort {
                 redis = try await RedisService(
-                    group, pipeline, broker, notifier, memory: memory.clients, meters: meters
+                    group, pipeline, broker, notifier, caches, memory: memory.clients, meters: meters
                 ) {
                     try await status.status()
                 }.listen(on: Address(host: endpoint.host, port: port), connectionsMax: descriptors.redis)
@@ -102,6 +103,7 @@ public final class GroupNode: Sendable {
             Task {
                 while await Tick.wait(.seconds(1)) {
                     broker.tick()
+                    caches.tick()
                     notifier.tick()
                     if feed.flags.contains(.expired), let map = group.map {
                         pipeline.expirePromptly(in: map.shardIDs.filter { map[$0].gid == options.gid })

@@ -20,6 +20,15 @@ import Testing
         #expect([2_015, 2_020].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .stop(isComplete: true)])
     }
 
+    @Test func gatewayRedirectsClientsBeforeItRefusesThem() {
+        let work = OpenWork()
+        var shutdown = Shutdown(work, hasRedisPeers: true, redirectsClients: true)
+        #expect([0, 5].map { shutdown.advance(now: $0, isLeader: false) } == [nil, .redirectClients])
+        #expect(work.admitsClients)
+        #expect(shutdown.advance(now: 10, isLeader: false) == .drainConnections)
+        #expect(!work.admitsClients)
+    }
+
     @Test func aWorkerCanStoreThePoppedJobButTakesNoOther() throws {
         let node = try TestNode()
         let (worker, blocked) = (TestConnection(node), TestConnection(node, id: 2))

@@ -15,6 +15,7 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     /// The payloads of each batch.
     var published: [[String]] = []
     var publications: Int { published.joined().count }
+    var fetched: [CacheMiss] = []
     private let node: TestNode
     private var isOpen = true
 
@@ -85,6 +86,11 @@ final class TestConnection: ConnectionDelegate, ReplyBudget, @unchecked Sendable
     }
 
     func perform(_ task: NodeTask, number: Int, _ mailbox: Mailbox) -> RESPValue? {
+        if case .query(.fetch(let miss)) = task {
+            fetched.append(miss)
+            node.tasks.append { mailbox.finish(number, .ok, bytes: 0, isLast: false) }
+            return nil
+        }
         guard case .refuse(let error, _) = task else { return .ok }
         return .error(error.code == .failedPrecondition ? error.message : "\(error.code)")
     }

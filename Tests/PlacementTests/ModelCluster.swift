@@ -24,6 +24,8 @@ struct ModelCluster {
     var unverified: Set<HostID> = []
     var groupBytes: UInt64 = 0
     var catchesUp = true
+    /// Changes each status, given the time.
+    var adjust: (inout NodeStatus, UInt64) -> Void = { _, _ in }
     var activities: [HostOverview.Activity] = []
 
     init(zones: [String], replicas: Int = 3) {
@@ -75,13 +77,14 @@ struct ModelCluster {
         return report
     }
 
-    private mutating func survey(_ group: ManagedGroup) -> [NodeStatus] {
+    mutating func survey(_ group: ManagedGroup) -> [NodeStatus] {
         let running = group.replicas.filter {
             $0.state.runs && !down.contains($0.host ?? "") && !failed.contains($0.name)
         }
         var list = members[group.gid] ?? [.init(id: 0, address: group.replicas[0].address, isVoter: true)]
         for index in list.indices {
             list[index].isInactive = !running.contains { $0.id == list[index].id }
+            list[index].matchIndex = 1
             if catchesUp, !list[index].isInactive { list[index].isVoter = true }
         }
         members[group.gid] = list
@@ -98,6 +101,7 @@ struct ModelCluster {
             status.isShortOfSpace = full.contains($0.host ?? "")
             if status.isShortOfSpace { status.lastApplied = 0 }
             status.storageBytes = group.gid == .controller ? 0 : groupBytes
+            adjust(&status, now)
             return status
         }
     }

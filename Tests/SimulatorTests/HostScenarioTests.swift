@@ -27,6 +27,15 @@ import Testing
         #expect(reports.contains { $0.stalledVotersNeeded > 0 })
     }
 
+    @Test(.sweep) func wipingAHostWheneverAllAreReadyLosesNothing() {
+        for seed in UInt64(3)...6 {
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "rolling-wipe")
+            let report = World.run(options)
+            #expect(report.violation == nil && report.hostsLost >= 2)
+        }
+    }
+
     @Test func initCreatesExactlyOneCluster() {
         #expect((UInt64(1)...500).filter { InitSimulation.run(seed: $0) != nil } == [])
     }

@@ -30,7 +30,7 @@ metadata:
 spec:
   serviceName: flotilla
   replicas: 3
-  # No pod is ready before `flotilla init`, or without a quorum.
+  # No pod is ready before `flotilla init`, or while most pods are down.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: flotilla}

@@ -106,6 +106,8 @@ public struct Conversation: Sendable {
     package var login: RedisLogin
     package var scripts: (any ScriptStore)?
     package var cursors: (any ScanCursorStore)?
+    /// Other nodes may have a script or cursor that this one lacks.
+    package var sharesCaches: Bool = false
     /// Seeds commands such as `SPOP`. The connection starts it at a random number.
     package var seed: UInt64 = 0
     package var subscriptions: Subscriptions = Subscriptions()

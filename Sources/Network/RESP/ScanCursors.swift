@@ -22,15 +22,19 @@ package struct ScanCursors: Sendable {
     package static let countMax: Int = 16_384
     private static let usedMax: Int = 4_096
     private static let shardBits: UInt64 = 11
+    private static let firstSerial: UInt64 = 1 << 32
+    private static let adoptedMax: Int = 512
 
     private var unused: Table = Table()
     /// Kept for clients that repeat a call.
     private var used: Table = Table()
+    /// Cursors of other nodes, in two generations.
+    private var adopted: (new: [UInt64: [UInt8]], old: [UInt64: [UInt8]]) = ([:], [:])
     private var serials: Range<UInt64>
 
     /// - Parameter seed: tells this process's cursors from those of others. All cursors fit into a double.
     package init(seed: UInt64) {
-        let first: UInt64 = (seed >> 23) + (1 << 32)
+        let first: UInt64 = (seed >> 23) + Self.firstSerial
         serials = first..<first
     }
 
@@ -41,11 +45,31 @@ package struct ScanCursors: Sendable {
         return cursor
     }
 
-    /// Returns `nil` for a cursor that this process did not issue.
+    /// Whether any node could have issued the cursor.
+    package static func isWellFormed(_ cursor: UInt64) -> Bool { (firstSerial << shardBits..<1 << 53).contains(cursor) }
+
+    /// Equal for millions of consecutive cursors of one process, and rarely for those of two.
+    package static func series(of cursor: UInt64) -> UInt64 { cursor >> (shardBits + 24) }
+
+    /// Stores the position of another node's cursor.
+    package mutating func adopt(_ cursor: UInt64, after key: [UInt8]) {
+        if adopted.new.count >= Self.adoptedMax { adopted = ([:], adopted.new) }
+        adopted.new[cursor] = key
+    }
+
+    /// Returns `nil` for a cursor that this process has neither issued nor adopted.
     package mutating func resume(_ cursor: UInt64) -> Position? {
+        resumeIssued(cursor) ?? (adopted.new[cursor] ?? adopted.old[cursor]).map { Self.position(cursor, after: $0) }
+    }
+
+    package mutating func resumeIssued(_ cursor: UInt64) -> Position? {
         guard serials.contains(cursor >> Self.shardBits) else { return nil }
         if let key = unused.remove(cursor) { used.insert(key, for: cursor, countMax: Self.usedMax) }
-        return Position(shard: ShardID(clamping: Int(cursor % (1 << Self.shardBits))), after: used.keys[cursor] ?? [])
+        return Self.position(cursor, after: used.keys[cursor] ?? [])
+    }
+
+    private static func position(_ cursor: UInt64, after key: [UInt8]) -> Position {
+        Position(shard: ShardID(clamping: Int(cursor % (1 << shardBits))), after: key)
     }
 
     private struct Table: Sendable {

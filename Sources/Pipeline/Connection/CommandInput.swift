@@ -12,11 +12,15 @@ package struct CommandInput {
     private var decoder: CommandDecoder = CommandDecoder()
     /// Keys of decoded `GET`s. They precede the decoder's remaining input.
     private var gets: ArraySlice<[UInt8]> = []
+    /// A command that waits for the fetch of its `CacheMiss`. It precedes all other input.
+    var deferred: [[UInt8]]?
     private var backlog: Deque<[UInt8]> = []
     private var chunksLeft: Int = 0
     package private(set) var backlogBytes: Int = 0
 
-    package var heldBytes: Int { gets.reduce(backlogBytes + decoder.heldBytes) { $0 + $1.count } }
+    package var heldBytes: Int {
+        gets.reduce(backlogBytes + decoder.heldBytes) { $0 + $1.count } + (deferred?.reduce(0) { $0 + $1.count } ?? 0)
+    }
     var isDecoderFull: Bool { decoder.heldBytes > Self.chunkBytes }
     package var needsAnotherTurn: Bool { chunksLeft == 0 && !backlog.isEmpty }
 

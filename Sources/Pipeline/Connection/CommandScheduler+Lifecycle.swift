@@ -180,7 +180,7 @@ extension Conversation.Turn {
         switch self {
         case .take(let transaction, _, let reading): transaction.hasNoEffect && reading.questions.isEmpty
         case .scatter(let parts, _): parts.allSatisfy { $0.transaction.isRead }
-        case .ask(.publish), .ask(.flush), .ask(.slowLog), .ask(.checkScript): false
+        case .ask(.publish), .ask(.flush), .ask(.slowLog), .ask(.checkScript), .ask(.flushScripts), .ask(.fetch): false
         case .ask: true
         case .say, .silence, .watch, .logIn, .complete, .kill, .end: false
         }

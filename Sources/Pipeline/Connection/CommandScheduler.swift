@@ -91,7 +91,7 @@ package final class CommandScheduler {
                 parked = (turn, isMuted)
                 break
             }
-            (words, count) = ([], count + 1)
+            (words, count) = ([], count + (input.deferred == nil ? 1 : 0))
         }
         if count > 0 { delegate?.stateChanged(commands: count) }
         startPublishing()
@@ -100,6 +100,7 @@ package final class CommandScheduler {
     private func decode() -> (turn: Conversation.Turn, isMuted: Bool)? {
         // The result of WATCH or AUTH changes the meaning of the next command.
         guard replies.running == 0 || !isExclusive else { return nil }
+        if let deferred = input.deferred.take() { return parse(deferred) }
         if let key = input.nextGet(startsRun: conversation.takesGetsPlainly) {
             words = [Self.get, key]
             return (conversation.decodeGet(key), false)
@@ -109,14 +110,20 @@ package final class CommandScheduler {
                 isEnding = presence != .open && input.backlogBytes == 0
                 return nil
             }
-            words = next
-            defer { if let event = conversation.auditEvent.take() { delegate?.audit(event) } }
-            return conversation.hear(next)
+            guard let miss = conversation.cacheMiss(of: next) else { return parse(next) }
+            input.deferred = next
+            return (.ask(.fetch(miss)), true)
         } catch {
             if error.isRecoverable { return conversation.reject(error) }
             end(with: .error("ERR Protocol error: \(error.message)"))
             return nil
         }
+    }
+
+    private func parse(_ command: [[UInt8]]) -> (turn: Conversation.Turn, isMuted: Bool) {
+        words = command
+        defer { if let event = conversation.auditEvent.take() { delegate?.audit(event) } }
+        return conversation.hear(command)
     }
 
     /// Returns false if the command has to wait for the running ones.
@@ -153,7 +160,10 @@ package final class CommandScheduler {
             words = Array(words.prefix(1))
             start(task: .logIn(credentials), isMuted)
         case .kill(let filter): start(task: .kill(filter), isMuted)
-        case .ask(let question): start(task: .query(question), isMuted)
+        case .ask(let question):
+            start(task: .query(question), isMuted)
+            // A fetch is no command of the client, so it has no latency metric.
+            if case .fetch = question { replies[replies.nextNumber - 1].command = nil }
         }
         return true
     }

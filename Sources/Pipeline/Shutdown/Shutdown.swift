@@ -9,6 +9,8 @@ internal import Synchronization
 /// transfers leadership as soon as no write depends on it. While finishing, it accepts no request.
 package struct Shutdown: Sendable {
     package enum Step: Sendable, Equatable {
+        /// Close the listeners and send GOAWAY, while requests are still accepted.
+        case redirectClients
         /// Stop the Redis listener, and call `CommandScheduler.stop` for each connection.
         case drainConnections
         case transferLeadership
@@ -30,11 +32,14 @@ package struct Shutdown: Sendable {
 
     private let work: OpenWork
     private let linger: UInt64
+    private var redirectsClients: Bool
     private var start: UInt64?
     private var nextTransfer: UInt64 = 0
     private var (hasClosed, isFinishing): (Bool, Bool) = (false, false)
 
-    package init(_ work: OpenWork, hasRedisPeers: Bool) {
+    /// - Parameter redirectsClients: false for a replica, whose gRPC listener also serves Raft.
+    package init(_ work: OpenWork, hasRedisPeers: Bool, redirectsClients: Bool = false) {
+        self.redirectsClients = redirectsClients
         (self.work, linger) = (work, hasRedisPeers ? Self.redisLinger : 0)
     }
 
@@ -47,6 +52,7 @@ package struct Shutdown: Sendable {
         if work.admitsClients {
             let last = work.lastConsumption.load(ordering: .relaxed)
             guard last == 0 || now >= last + Self.grace || elapsed >= Self.deadlines.drain else { return nil }
+            if exchange(&redirectsClients, with: false) { return .redirectClients }
             work.admit(.forwarded)
             return .drainConnections
         }

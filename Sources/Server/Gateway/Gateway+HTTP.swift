@@ -23,7 +23,7 @@ extension Gateway {
         let options = state.options
         guard let port = options.httpPort else { return }
         let pages = NodeHTTP(
-            failure: { nil }, readiness: { await self.state.readinessProblems(self.replicas) },
+            failure: { nil }, readiness: { await self.state.readinessProblems() },
             metrics: {
                 async let cluster = clusterMetrics()
                 return await self.metrics(of: replicas()) + cluster

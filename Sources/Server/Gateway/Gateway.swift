@@ -14,17 +14,19 @@ package final class Gateway: Sendable {
         let id: [UInt8]
         let controllers: [String]
         let gateways: [String]
-        /// The addresses of this host's replicas that are members of their groups.
-        let localReplicas: [String]
         let redisRouting: RedisRouting
 
         package init(
-            id: [UInt8], controllers: [String], gateways: [String], localReplicas: [String], respProxy: Bool,
+            id: [UInt8], controllers: [String], gateways: [String], respProxy: Bool,
             respStandalone: Bool
         ) {
-            (self.id, self.controllers, self.gateways, self.localReplicas) = (id, controllers, gateways, localReplicas)
+            (self.id, self.controllers, self.gateways) = (id, controllers, gateways)
             redisRouting = RedisRouting(isProxy: respProxy, isStandalone: respStandalone)
         }
+    }
+
+    struct ReplicaCheck: Sendable {
+        let problems: @Sendable () async -> [String]
     }
 
     let state: GatewayState
@@ -37,14 +39,18 @@ package final class Gateway: Sendable {
     let http: Mutex<HTTPListener?> = Mutex(nil)
     private let locator: ControllerLocator
     private let maps: MapFollower
+    private let statusCalls: StatusCalls
+    private let caches: SharedCaches
     private let broker: PubSubBroker
     private let notifier: KeyspaceNotifier
     private let listener: GRPCListener
     private let redis: RedisListener?
     private let background: Mutex<Task<Void, Never>?> = Mutex(nil)
 
-    /// - Parameter options: those of a controller whose only member has the host's advertised address.
-    package init(_ options: ServeOptions, services: [any GRPCService], log: Logger) async throws {
+    /// - Parameters:
+    ///   - options: those of a controller whose only member has the host's advertised address.
+    ///   - cluster: `nil` before `init`. It applies from the first connection on.
+    package init(_ options: ServeOptions, cluster: Cluster?, services: [any GRPCService], log: Logger) async throws {
         let endpoint = try options.validated()
         descriptors = DescriptorBudget(limit: OpenFiles.raise(), servesRedis: options.respPort != nil, engine: 0)
         memory = options.memoryBudget
@@ -60,19 +66,25 @@ package final class Gateway: Sendable {
             ControllerLink(state.cluster?.controllers ?? [], learned: [], security: options.outgoing)
         }
         maps = MapFollower(state: state, locator: locator, pipeline: pipeline, forwarder: host.forwarder)
+        (caches, statusCalls) = (SharedCaches(state, pipeline.cursors), StatusCalls(security: options.outgoing))
+        if let cluster { state.follow(cluster) }
+        if state.cluster != nil {
+            maps.loadStoredMap()
+            if options.tls != nil { await PolicyFollower(state, locator).preload() }
+        }
         listener = try await GRPCListener(
             endpoint, tls: options.tls, access: state.access,
             services: [
                 KvService(handler: pipeline), WatchService(hub: watches),
                 GatewayService(state: state, locator: locator, meters: meters),
-                RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits),
+                RelayService(backend: state, broker: broker, notifier: notifier, waits: pipeline.waits, caches: caches),
             ] + services, connectionsMax: descriptors.grpc, memory: memory, work: state.work,
-            isReady: { await state.readinessProblems(replicas).isEmpty })
+            isReady: { await state.readinessProblems().isEmpty })
         guard let port = options.respPort else {
             redis = nil
             return
         }
-        let service = RedisService(state, pipeline, broker, notifier, memory: memory.clients, meters: meters) {
+        let service = RedisService(state, pipeline, broker, notifier, caches, memory: memory.clients, meters: meters) {
             state.status
         }
         do {
@@ -87,17 +99,31 @@ package final class Gateway: Sendable {
     /// Call it once the host is in a cluster, and after every change.
     package func follow(_ cluster: Cluster) {
         background.withLock { background in
-            let losesTrust = state.cluster == nil && state.options.tls != nil
-            let changesRouting = state.redisRouting != cluster.redisRouting
-            if losesTrust { state.access.requireConfirmation() }
-            state.cluster = cluster
             // A connection keeps the mode and the subscriptions that it had before.
-            if losesTrust || changesRouting { redis?.closeConnections() }
+            if state.follow(cluster) { redis?.closeConnections() }
             guard background == nil, !cluster.id.isEmpty, !state.work.isStopping else { return }
-            maps.loadStoredMap()
             notifier.tick()
             background = Task { await run() }
         }
+    }
+
+    /// Readiness probes call `problems` while the gateway itself can serve.
+    package func checkReplicas(with problems: @escaping @Sendable () async -> [String]) {
+        state.replicaCheck.withLock { $0 = ReplicaCheck(problems: problems) }
+    }
+
+    package func setReplicasReady(_ areReady: Bool) { state.areReplicasReady.store(areReady, ordering: .relaxed) }
+
+    /// Returns `nil` unless a node of this cluster responds within a second.
+    package func status(of address: String) async -> NodeStatus? {
+        let status = await statusCalls.status(of: address, isBrief: true)
+        return [[], state.clusterID].contains(status?.clusterID) ? status : nil
+    }
+
+    package func keepStatusConnections(to addresses: [String]) { statusCalls.keepOnly(addresses) }
+
+    package func disconnectRedisClients(onlyWaiting: Bool) {
+        if onlyWaiting { meters.clients.closeWaiting() } else { redis?.closeConnections() }
     }
 
     /// The error that sends a caller to the controller's leader, or says why there is none.
@@ -106,8 +132,11 @@ package final class Gateway: Sendable {
     /// Finishes the requests in flight. Call it before the host's replicas stop.
     package func stop() async {
         let http = http.withLock { $0 }
-        var shutdown = Shutdown(state.work, hasRedisPeers: redis != nil && state.cluster?.gateways.count ?? 0 > 1)
+        var shutdown = Shutdown(
+            state.work, hasRedisPeers: redis != nil && state.cluster?.gateways.count ?? 0 > 1, redirectsClients: true)
+        async let handover: Void = caches.handOverScripts()
         await shutdown.perform(listener, http, redis, log: state.log)
+        await handover
         background.withLock { $0 }?.cancel()
         http?.stop()
         redis?.stop()
@@ -121,6 +150,7 @@ package final class Gateway: Sendable {
             tasks.addTask { await PolicyFollower(self.state, self.locator).run() }
             while await Tick.wait(.seconds(1)) {
                 broker.tick()
+                caches.tick()
                 notifier.tick()
                 state.waitLinks.keepOnly(state.mappedNodes.union(pipeline.tick()))
             }

@@ -19,6 +19,8 @@ final class GatewayState: GatewayPeer, RedisBackend {
     /// A host reserves these ports above its own for its replicas.
     private static let replicaPortOffsets: ClosedRange<Int> = 1...100
 
+    static let starting: KvError = KvError(.unavailable, "the host is starting; retry")
+
     let options: ServeOptions
     let log: Logger
     let access: AccessControl
@@ -27,6 +29,10 @@ final class GatewayState: GatewayPeer, RedisBackend {
     let work: OpenWork = OpenWork()
     let startedAt: UInt64 = HostClock.wall()
     let version: Mutex<ClusterVersion> = Mutex(ClusterFeature.managedHosts.version)
+    /// The host belongs to a cluster, which may have no ID yet.
+    private let isInitialized: Atomic<Bool> = Atomic(false)
+    let replicaCheck: Mutex<Gateway.ReplicaCheck?> = Mutex(nil)
+    let areReplicasReady: Atomic<Bool> = Atomic(false)
     private let shared: Shared = Shared()
     private let scriptThread: ScriptThread = ScriptThread()
 
@@ -37,11 +43,18 @@ final class GatewayState: GatewayPeer, RedisBackend {
         waitLinks = RelayLinks(from: options.address, security: options.outgoing) { [shared] in shared.id }
     }
 
-    var cluster: Gateway.Cluster? {
-        get { shared.cluster.withLock { $0 } }
-        set { shared.cluster.withLock { $0 = newValue } }
+    /// Returns whether the Redis mode or the rules of authentication have changed.
+    @discardableResult
+    func follow(_ new: Gateway.Cluster) -> Bool {
+        isInitialized.store(true, ordering: .relaxed)
+        guard !new.id.isEmpty else { return false }
+        let (losesTrust, changesRouting) = (cluster == nil && options.tls != nil, redisRouting != new.redisRouting)
+        if losesTrust { access.requireConfirmation() }
+        shared.cluster.withLock { $0 = new }
+        return losesTrust || changesRouting
     }
 
+    var cluster: Gateway.Cluster? { shared.cluster.withLock { $0 } }
     var address: String { options.address }
     var clusterID: [UInt8] { shared.id }
     var map: ShardMap? { routes.map }
@@ -50,6 +63,7 @@ final class GatewayState: GatewayPeer, RedisBackend {
 
     var refusal: KvError? {
         guard shared.cluster.withLock({ $0 == nil }) else { return nil }
+        if isInitialized.load(ordering: .relaxed) { return Self.starting }
         return KvError(.unavailable, "the host at \(address) is not initialized; run `flotilla init`, or check --join")
     }
 
@@ -93,10 +107,12 @@ final class GatewayState: GatewayPeer, RedisBackend {
         return map.shards.contains { $0.gid == .none } ? "some shards have no group yet" : nil
     }
 
-    func readinessProblems(_ replicas: ReplicaCalls) async -> [String] {
+    /// By the latest check of the replicas. Sentinel clients do not wait for a new one.
+    var wasReady: Bool { servingProblem == nil && areReplicasReady.load(ordering: .relaxed) }
+
+    func readinessProblems() async -> [String] {
         if let servingProblem { return [servingProblem] }
-        return await (cluster?.localReplicas ?? []).concurrentMap { address in
-            await replicas.readinessProblems(of: address).map { "replica \(address): \($0)" }
-        }.joined().sorted()
+        guard let check = replicaCheck.withLock({ $0 }) else { return [Self.starting.message] }
+        return await check.problems()
     }
 }

@@ -15,6 +15,9 @@ struct PolicyFollower: Sendable {
         groupCalls = AuthCalls(security: state.options.outgoing)
     }
 
+    /// Makes one attempt, so that a restarted host need not refuse its first clients.
+    func preload() async { try? await fetch(fromController: locator.leader()) }
+
     /// Returns when the task is cancelled, or at once without TLS.
     func run() async {
         guard state.options.tls != nil else { return }

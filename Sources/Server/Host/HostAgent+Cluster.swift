@@ -46,6 +46,7 @@ extension HostAgent {
             id: id, address: options.address, zone: options.zone, processID: processID, join: options.join)
         identity.uptimeMilliseconds = monotonicTime() - startedAt
         (identity.callers, identity.registry) = (contact.callers.sorted(), registry)
+        identity.reachedGroups = monitor?.reachedGroups
         return identity
     }
 
@@ -153,7 +154,7 @@ extension HostAgent {
     }
 
     /// Gets the registry from other hosts: before the first report, and if the controller has moved.
-    private func fetchRegistry() async throws {
+    func fetchRegistry() async throws {
         let known = options.join + contact.callers + (registry?.hosts.map(\.address) ?? [])
         let found = await askPeers(known.filter { $0 != options.address }).compactMap(\.registry)
         if let registry {

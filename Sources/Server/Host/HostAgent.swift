@@ -25,6 +25,7 @@ package actor HostAgent {
     private var deleting: Set<String> = []
     private var saveProblem: String?
     package private(set) var gateway: Gateway?
+    private(set) var monitor: ReadinessMonitor?
 
     package var id: HostID { directory.contents.id }
     package var registry: HostRegistry? { directory.contents.registry }
@@ -41,22 +42,29 @@ package actor HostAgent {
         directory.contents.starts += 1
         // A host with a full disk must still start its replicas.
         if registry == nil { try directory.save() }
-        gateway = try await Gateway(options.gateway, services: [HostService(agent: self)], log: log)
-        if let registry {
-            follow(registry)
-        } else if options.initializesItself {
+        if registry == nil, options.initializesItself {
             var cluster = HostRegistry(id: randomID(), settings: HostRegistry.Settings())
             cluster.settings.replicas = 1
             cluster.hosts = [ManagedHost(id: id, address: options.address, zone: options.zone)]
             cluster.assign(.controller, to: id, as: .initial)
             try join(cluster)
         }
+        // A wiped host must not tell its first clients to run `flotilla init`.
+        if registry == nil { try await fetchRegistry() }
+        let gateway = try await Gateway(
+            options.gateway, cluster: registry.map(Gateway.Cluster.init), services: [HostService(agent: self)], log: log
+        )
+        let monitor = ReadinessMonitor(gateway, peers: peers, log: log)
+        gateway.checkReplicas(with: monitor.problems)
+        (self.gateway, self.monitor) = (gateway, monitor)
+        if let registry { follow(registry) }
     }
 
     /// Returns when the task is cancelled, and throws if the cluster rejects the host. Call `stop` afterwards.
     package func run() async throws {
         try await withThrowingTaskGroup { tasks in
             tasks.addTask { await self.supervise() }
+            tasks.addTask { await self.monitor?.run() }
             tasks.addTask { await BackupRunner(self).run() }
             tasks.addTask { try await self.keepContact() }
             defer { tasks.cancelAll() }
@@ -81,15 +89,8 @@ package actor HostAgent {
         contact.changedAt = monotonicTime()
         save()
         supervisionWakeup.signal()
-        guard !registry.clusterID.isEmpty else { return }
-        gateway?.follow(
-            Gateway.Cluster(
-                id: registry.clusterID, controllers: registry.controllers,
-                gateways: registry.hosts.filter { $0.state != .removed || !registry.replicas(on: $0.id).isEmpty }.map(
-                    \.address),
-                localReplicas: registry.replicas(on: id).filter { $0.state == .member }.map(\.address),
-                respProxy: registry.settings.redisMode == .proxy,
-                respStandalone: registry.settings.redisMode == .standalone))
+        monitor?.follow(HostReadiness(of: id, in: registry))
+        gateway?.follow(Gateway.Cluster(registry))
     }
 
     private func save() {
@@ -152,5 +153,15 @@ package actor HostAgent {
             directory.contents.created.remove(name)
             reportWakeup.signal()
         }
+    }
+}
+
+extension Gateway.Cluster {
+    fileprivate init(_ registry: HostRegistry) {
+        let hosts = registry.hosts.filter { $0.state != .removed || !registry.replicas(on: $0.id).isEmpty }
+        let mode = registry.settings.redisMode
+        self.init(
+            id: registry.clusterID, controllers: registry.controllers, gateways: hosts.map(\.address),
+            respProxy: mode == .proxy, respStandalone: mode == .standalone)
     }
 }

@@ -23,6 +23,9 @@ extension Shutdown {
         repeat {
             switch advance(now: HostClock.monotonic(), isLeader: isLeader()) {
             case nil: break
+            case .redirectClients:
+                redis?.drain()
+                await grpc.redirectClients(within: .seconds(1))
             case .drainConnections: redis?.drain()
             case .transferLeadership: transfer()
             case .closeConnections: redis?.stop()

@@ -3,6 +3,7 @@ internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
+internal import Synchronization
 
 extension Node {
     /// What this node says of itself, without shards, which take looking at.
@@ -44,6 +45,7 @@ extension Node {
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)
+        status.transferredBytes = pacer.transferredBytes.load(ordering: .relaxed)
         status.peers = probe.report
         status.isControllerUnreachable = controllerContact.isLost
         status.balancesLeaders = options.balancesLeaders && !compaction.isRunning

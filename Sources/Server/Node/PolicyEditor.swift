@@ -8,6 +8,7 @@ internal import RaftLog
 struct PolicyEditor: Sendable {
     let node: Node<ControllerMachine>
     let calls: AuthCalls
+    let pollers: PolicyPollers = PolicyPollers()
     let placement: (any ControllerExtension)?
     let execute: @Sendable (ControllerCommand, _ requestID: [UInt8]) async throws -> Void
 
@@ -46,7 +47,7 @@ struct PolicyEditor: Sendable {
             throw KvError(.outcomeUnknown, "leadership was lost before the change was distributed")
         }
         node.access.offer(policy, confirms: true)
-        let pending: [String] = await push(policy, to: addresses)[.unreachable] ?? []
+        let pending: [String] = await push(policy, to: pollers.addresses.union(addresses).sorted())[.unreachable] ?? []
         return (policy.revision, pending)
     }
 

@@ -30,7 +30,8 @@ struct PolicySync<Machine: StateMachine>: Sendable {
         await poll {
             let known: Authorizer = node.access.authorizer
             let changed: AuthPolicy? = try await calls.fetchPolicy(
-                of: .controller, in: node.clusterID, at: controllers.addresses, known: known.row)
+                of: .controller, in: node.clusterID, at: controllers.addresses, known: known.row,
+                pushingTo: node.options.address)
             if changed != nil || !known.isConfirmed {
                 guard node.access.replace(known, with: changed ?? known.policy, confirms: true) else { return }
             }

@@ -21,10 +21,11 @@ final class AuthCalls: Sendable {
 
     /// Reads the policy from a group's leader. Returns `nil` if its row equals `known`.
     func fetchPolicy(
-        of gid: GroupID, in clusterID: [UInt8], at addresses: [String], known: [UInt8]?
+        of gid: GroupID, in clusterID: [UInt8], at addresses: [String], known: [UInt8]?, pushingTo own: String = ""
     ) async throws -> AuthPolicy? {
         var request: Flotilla_V1_FetchPolicyRequest = Flotilla_V1_FetchPolicyRequest()
         (request.clusterID, request.gid, request.knownDigest) = (Data(clusterID), gid.rawValue, Self.digest(of: known))
+        request.address = own
         let (response, address): (Flotilla_V1_FetchPolicyResponse, String) = try await LeaderCaller(
             connections: connections
         ).call(

@@ -108,6 +108,15 @@ final class RelayLinks: Sendable {
         _ = try? await client(peer)?.syncNotifications(request, options: .flotilla(timeout: Self.timeout * 2))
     }
 
+    /// Returns `nil` if the peer is unreachable, or runs a release before 0.4.0.
+    func exchangeCache(_ request: CacheRequest, with peer: String, timeout: Duration) async -> CacheResponse? {
+        var wire = request.wire
+        wire.clusterID = Data(clusterID())
+        return (try? await client(peer)?.exchangeCache(wire, options: .flotilla(timeout: timeout))).map {
+            CacheResponse($0)
+        }
+    }
+
     /// An unreachable node counts as having no subscribers.
     func countSubscribers(_ query: SubscriberQuery, at peer: String) async -> [[UInt8]: Int] {
         var request: Flotilla_V1_CountSubscribersRequest = Flotilla_V1_CountSubscribersRequest()

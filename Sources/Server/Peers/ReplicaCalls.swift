@@ -11,7 +11,6 @@ struct ReplicaCalls: Sendable {
 
     static let metrics: MethodDescriptor = .init(fullyQualifiedService: "flotilla.v1.Hosts", method: "ReplicaMetrics")
     static let readiness: MethodDescriptor = .init(service: metrics.service, method: "ReplicaReadiness")
-    /// A follower's readiness check takes up to 2 s.
     private static let timeout: Duration = .seconds(3)
 
     private let connections: ConnectionPool
@@ -19,10 +18,6 @@ struct ReplicaCalls: Sendable {
     init(security: OutgoingSecurity) { connections = ConnectionPool(security: security) }
 
     func metrics(of address: String) async -> String? { await call(Self.metrics, at: address) }
-
-    func readinessProblems(of address: String) async -> [String] {
-        await call(Self.readiness, at: address) ?? ["it does not respond"]
-    }
 
     private func call<Response: Decodable & Sendable>(_ method: MethodDescriptor, at address: String) async -> Response?
     {

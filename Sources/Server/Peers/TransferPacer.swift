@@ -24,6 +24,9 @@ final class TransferPacer: Sendable {
     private let waits: @Sendable () -> Waits
     private let state: Mutex<State>
 
+    /// See `NodeStatus.transferredBytes`.
+    let transferredBytes: Atomic<UInt64> = Atomic(0)
+
     private struct State {
         var pace: TransferPace
         var lookedAt: Milliseconds = 0
@@ -76,13 +79,14 @@ final class TransferPacer: Sendable {
         var scan = ShardScan(family)
         let restsUntil = hasTime ? HostClock.monotonic() + TransferPace.restingMax : 0
         while !scan.isOver {
-            let start = SliceRest.threadTime
+            let (start, bytesBefore) = (SliceRest.threadTime, scan.bytesRead)
             do {
                 let snapshot = try engine.snapshot()
                 defer { snapshot.close() }
                 try scan.readSlice(in: snapshot)
             }
             progress(scan.bytesRead)
+            transferredBytes.add(scan.bytesRead - bytesBefore, ordering: .relaxed)
             let pace = pace
             guard pace.yields, HostClock.monotonic() < restsUntil else { continue }
             pace.rest.take(after: SliceRest.threadTime - start, isCrowded: pace.isCrowded)
@@ -92,6 +96,7 @@ final class TransferPacer: Sendable {
 
     /// So many bytes have gone through. Returns when the next ones may.
     func carry(_ bytes: Int, receivers: Int = 1) async throws {
+        transferredBytes.add(UInt64(bytes), ordering: .relaxed)
         look()
         let wait = state.withLock { $0.pace.carry(UInt64(bytes), receivers: receivers, now: HostClock.monotonic()) }
         if wait > 0 { try await Task.sleep(for: .milliseconds(Int64(wait))) }

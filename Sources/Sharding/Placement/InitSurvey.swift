@@ -12,6 +12,8 @@ package struct HostIdentity: Codable, Sendable {
     /// Hosts that have called it before `init`.
     package var callers: [String] = []
     package var registry: HostRegistry?
+    /// The shard groups whose leaders it reaches. `nil` before release 0.4.0.
+    package var reachedGroups: Set<GroupID>?
 
     package init(id: HostID, address: String, zone: String, processID: String, join: [String]) {
         (self.id, self.address, self.zone, self.processID, self.join) = (id, address, zone, processID, join)

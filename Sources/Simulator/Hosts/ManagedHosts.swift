@@ -1,7 +1,7 @@
 internal import FlotillaPlacement
 internal import RaftLog
 
-/// The state of the scenarios `hosts`, `many-hosts` and `stalled-voter`.
+/// The state of the scenarios `hosts`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
 final class ManagedHosts {
     /// A machine that runs `flotilla start`.
     final class Machine {

@@ -37,12 +37,13 @@ extension World {
     }
 
     /// Every group has one replica in each zone, on hosts that run, and the hosts of a zone share its load.
-    func checkPlacement() throws {
+    mutating func checkPlacement() throws {
         guard isManaged else { return }
         try checkBackupsResumed()
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")
         }
+        if options.wipesReadyHosts { try checkHostsAreReady() }
         let running = Set(managed.machines.filter { !$0.isDestroyed }.map(\.report.id))
         let hosts = managed.registry.hosts.filter { $0.state == .active && running.contains($0.id) }
         var load: [HostID: Int] = [:]

@@ -20,7 +20,7 @@ extension World {
     private var stallTime: UInt64 { options.stallsVoter ? 1_000 : 150 }
 
     /// Three fifths of the runs, for every number of hosts and every cluster version.
-    var modelsHostDisks: Bool { options.seed % 5 >= 2 || options.stallsVoter }
+    var modelsHostDisks: Bool { options.seed % 5 >= 2 && !options.wipesReadyHosts || options.stallsVoter }
 
     private var largeHostTime: UInt64 { options.faultyTime + options.healingTime / 3 }
 

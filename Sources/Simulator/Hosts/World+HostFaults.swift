@@ -42,7 +42,7 @@ extension World {
         }
     }
 
-    private mutating func cutPower(of machine: ManagedHosts.Machine, for duration: UInt64) throws {
+    mutating func cutPower(of machine: ManagedHosts.Machine, for duration: UInt64) throws {
         note(at: machine.report.id, machine.isDestroyed ? "is destroyed" : "is down for \(duration) ms")
         for node in machine.supervision.keys.sorted() { try crash(node, powerFails: true) }
         (machine.supervision, machine.backups, machine.downUntil) = ([:], nil, now + duration)

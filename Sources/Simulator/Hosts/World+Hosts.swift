@@ -23,7 +23,8 @@ extension World {
         try createNodes(of: managed.registry)
         administrator.isJoined = true
         queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
-        queue.schedule(.hosts { try $0.injectHostFault() }, at: 3_000)
+        queue.schedule(
+            .hosts { try $0.options.wipesReadyHosts ? $0.replaceNextHost() : $0.injectHostFault() }, at: 3_000)
         scheduleSmallHost()
     }
 

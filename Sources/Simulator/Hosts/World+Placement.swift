@@ -103,7 +103,7 @@ extension World {
         }
     }
 
-    private mutating func status(at address: String, for caller: Int) -> NodeStatus? {
+    mutating func status(at address: String, for caller: Int) -> NodeStatus? {
         guard let node = nodesByAddress[address], let core = nodes[node].shell?.driver.core,
             nodes[node].pausedUntil <= now,
             network.cut.isDisjoint(with: [.init(from: caller, to: node), .init(from: node, to: caller)]),
@@ -117,6 +117,7 @@ extension World {
         status.members = core.membership.members.map {
             var member = NodeStatus.Member(id: $0.id.rawValue, address: $0.address, isVoter: $0.standing == .voter)
             member.isInactive = core.isLeader && !core.isLive($0.id)
+            member.matchIndex = core.progress[$0.id]?.match ?? 0
             return member
         }
         if modelsHostDisks {

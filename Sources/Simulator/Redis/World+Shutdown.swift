@@ -16,7 +16,7 @@ extension World {
         var shutdown = previous
         let open = redis.connections.filter { $0.host === frontEnd.host && $0.state != .closed }
         switch shutdown.advance(now: now, isLeader: frontEnd.group?.isLeader == true) {
-        case nil: break
+        case nil, .redirectClients: break
         case .transferLeadership: post(.handOver, to: node)
         case .drainConnections:
             for connection in open {

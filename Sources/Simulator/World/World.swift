@@ -31,6 +31,7 @@ public struct World {
         var deletesInBulk: Bool = false
         /// A managed host's disk fills under a voter, beside unverified snapshots.
         var stallsVoter: Bool = false
+        var wipesReadyHosts: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
         public var watches: Bool = false
         /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.

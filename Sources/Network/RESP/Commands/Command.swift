@@ -89,7 +89,9 @@ final class Command: Sendable {
             Command("object", -2, .authenticated, [], group: "generic", "Inspects a value."),
             Command("memory", -2, .authenticated, [], group: "server", "Reports the size of a key."),
         ].map { parent in parent.with(rows.filter { $0.name.hasPrefix(parent.name + "|") }) }
-        let lists = [rows.filter { $0.spec.nameLength == 1 }, parents, keyspace, connections, servers, pubSub, scripts]
+        let lists = [
+            rows.filter { $0.spec.nameLength == 1 }, parents, keyspace, connections, servers, pubSub, scripts, sentinel,
+        ]
         return Dictionary(uniqueKeysWithValues: lists.joined().map { ($0.name, $0) })
     }()
 }

@@ -23,16 +23,18 @@ public enum NodeQuestion: Sendable, Equatable {
     case publish(Publication)
     /// Compiles a script that `SCRIPT LOAD` has cached, and returns its name.
     case checkScript([UInt8])
+    /// Empties the script caches of the other nodes.
+    case flushScripts
+    case fetch(CacheMiss)
     case subscribers(SubscriberQuery)
+    case sentinel(SentinelQuery)
 
     /// A transaction couldn't show it what its steps so far have done.
     var goesThroughKeys: Bool {
         switch self {
         case .size, .randomKey, .keys, .scan, .keysInSlot, .flush: true
         case .time, .role, .info, .replicas, .configuration, .setNotifications, .cluster, .clients, .slowLog,
-            .newSession, .publish,
-            .checkScript,
-            .subscribers:
+            .newSession, .publish, .checkScript, .flushScripts, .fetch, .subscribers, .sentinel:
             false
         }
     }

@@ -3,7 +3,7 @@ internal import FlotillaDataModel
 
 extension Command {
     static let scripts: [Command] = [
-        script("script", -2, .authenticated, "Manages this node's script cache.").with(
+        script("script", -2, .authenticated, "Manages the script cache.").with(
             management)
     ]
 
@@ -18,7 +18,7 @@ extension Command {
             let mode: String = words.remaining == 0 ? "SYNC" : try words.keyword()
             guard mode == "SYNC" || mode == "ASYNC", words.remaining == 0 else { throw ReplyError.syntax }
             words.scripts?.removeAll()
-            return .say(.ok)
+            return .ask(.flushScripts)
         },
         script("script|kill", 2, .admin, "Returns NOTBUSY, because scripts end at their limits.") { _ in
             .say(.error("NOTBUSY Scripts cannot be killed; they end at their limits."))

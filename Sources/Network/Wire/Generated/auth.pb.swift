@@ -284,6 +284,9 @@ public nonisolated struct Flotilla_V1_FetchPolicyRequest: Sendable {
   /// SHA-256 of the policy that the caller has.
   public var knownDigest: Data = Data()
 
+  /// A group node's address. The controller pushes changes there, even if the group is not in the shard map.
+  public var address: String = String()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -696,7 +699,7 @@ nonisolated extension Flotilla_V1_AuthChangeResponse: SwiftProtobuf.Message, Swi
 
 nonisolated extension Flotilla_V1_FetchPolicyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".FetchPolicyRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}known_digest\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}known_digest\0\u{1}address\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -707,6 +710,7 @@ nonisolated extension Flotilla_V1_FetchPolicyRequest: SwiftProtobuf.Message, Swi
       case 1: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.gid) }()
       case 3: try { try decoder.decodeSingularBytesField(value: &self.knownDigest) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.address) }()
       default: break
       }
     }
@@ -722,6 +726,9 @@ nonisolated extension Flotilla_V1_FetchPolicyRequest: SwiftProtobuf.Message, Swi
     if !self.knownDigest.isEmpty {
       try visitor.visitSingularBytesField(value: self.knownDigest, fieldNumber: 3)
     }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -729,6 +736,7 @@ nonisolated extension Flotilla_V1_FetchPolicyRequest: SwiftProtobuf.Message, Swi
     if lhs.clusterID != rhs.clusterID {return false}
     if lhs.gid != rhs.gid {return false}
     if lhs.knownDigest != rhs.knownDigest {return false}
+    if lhs.address != rhs.address {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -61,11 +61,25 @@ public enum Flotilla_V1_Relay: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "ExchangeCache" metadata.
+        public enum ExchangeCache: Sendable {
+            /// Request type for "ExchangeCache".
+            public typealias Input = Flotilla_V1_ExchangeCacheRequest
+            /// Response type for "ExchangeCache".
+            public typealias Output = Flotilla_V1_ExchangeCacheResponse
+            /// Descriptor for "ExchangeCache".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Relay"),
+                method: "ExchangeCache",
+                type: .unary
+            )
+        }
         /// Descriptors for all methods in the "flotilla.v1.Relay" service.
         public static let descriptors: [GRPCCore.MethodDescriptor] = [
             Deliver.descriptor,
             CountSubscribers.descriptor,
-            SyncNotifications.descriptor
+            SyncNotifications.descriptor,
+            ExchangeCache.descriptor
         ]
     }
 }
@@ -141,6 +155,24 @@ extension Flotilla_V1_Relay {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_SyncNotificationsRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_SyncNotificationsResponse>
+
+        /// Handle the "ExchangeCache" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads or changes this node's cached scripts and SCAN cursors.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_ExchangeCacheRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_ExchangeCacheResponse` messages.
+        func exchangeCache(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_ExchangeCacheRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ExchangeCacheResponse>
     }
 
     /// Service protocol for the "flotilla.v1.Relay" service.
@@ -200,6 +232,24 @@ extension Flotilla_V1_Relay {
             request: GRPCCore.ServerRequest<Flotilla_V1_SyncNotificationsRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse>
+
+        /// Handle the "ExchangeCache" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads or changes this node's cached scripts and SCAN cursors.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_ExchangeCacheRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_ExchangeCacheResponse` message.
+        func exchangeCache(
+            request: GRPCCore.ServerRequest<Flotilla_V1_ExchangeCacheRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ExchangeCacheResponse>
     }
 
     /// Simple service protocol for the "flotilla.v1.Relay" service.
@@ -257,6 +307,24 @@ extension Flotilla_V1_Relay {
             request: Flotilla_V1_SyncNotificationsRequest,
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_SyncNotificationsResponse
+
+        /// Handle the "ExchangeCache" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads or changes this node's cached scripts and SCAN cursors.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_ExchangeCacheRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_ExchangeCacheResponse` to respond with.
+        func exchangeCache(
+            request: Flotilla_V1_ExchangeCacheRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_ExchangeCacheResponse
     }
 }
 
@@ -292,6 +360,17 @@ extension Flotilla_V1_Relay.StreamingServiceProtocol {
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SyncNotificationsResponse>(),
             handler: { request, context in
                 try await self.syncNotifications(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
+            forMethod: Flotilla_V1_Relay.Method.ExchangeCache.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ExchangeCacheRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ExchangeCacheResponse>(),
+            handler: { request, context in
+                try await self.exchangeCache(
                     request: request,
                     context: context
                 )
@@ -335,6 +414,17 @@ extension Flotilla_V1_Relay.ServiceProtocol {
         )
         return GRPCCore.StreamingServerResponse(single: response)
     }
+
+    public func exchangeCache(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_ExchangeCacheRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ExchangeCacheResponse> {
+        let response = try await self.exchangeCache(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
 }
 
 // Default implementation of methods from 'ServiceProtocol'.
@@ -372,6 +462,19 @@ extension Flotilla_V1_Relay.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_SyncNotificationsResponse>(
             message: try await self.syncNotifications(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func exchangeCache(
+        request: GRPCCore.ServerRequest<Flotilla_V1_ExchangeCacheRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_ExchangeCacheResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_ExchangeCacheResponse>(
+            message: try await self.exchangeCache(
                 request: request.message,
                 context: context
             ),
@@ -452,6 +555,29 @@ extension Flotilla_V1_Relay {
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_SyncNotificationsResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_SyncNotificationsResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "ExchangeCache" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads or changes this node's cached scripts and SCAN cursors.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_ExchangeCacheRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_ExchangeCacheRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ExchangeCacheResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func exchangeCache<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_ExchangeCacheRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_ExchangeCacheRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ExchangeCacheResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ExchangeCacheResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
     }
 
@@ -568,6 +694,40 @@ extension Flotilla_V1_Relay {
                 onResponse: handleResponse
             )
         }
+
+        /// Call the "ExchangeCache" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Reads or changes this node's cached scripts and SCAN cursors.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_ExchangeCacheRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_ExchangeCacheRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_ExchangeCacheResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func exchangeCache<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_ExchangeCacheRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_ExchangeCacheRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ExchangeCacheResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ExchangeCacheResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Relay.Method.ExchangeCache.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
     }
 }
 
@@ -652,6 +812,35 @@ extension Flotilla_V1_Relay.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_SyncNotificationsRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_SyncNotificationsResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ExchangeCache" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Reads or changes this node's cached scripts and SCAN cursors.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_ExchangeCacheRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func exchangeCache<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_ExchangeCacheRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ExchangeCacheResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.exchangeCache(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ExchangeCacheRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ExchangeCacheResponse>(),
             options: options,
             onResponse: handleResponse
         )
@@ -750,6 +939,39 @@ extension Flotilla_V1_Relay.ClientProtocol {
             metadata: metadata
         )
         return try await self.syncNotifications(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "ExchangeCache" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Reads or changes this node's cached scripts and SCAN cursors.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func exchangeCache<Result>(
+        _ message: Flotilla_V1_ExchangeCacheRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_ExchangeCacheResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_ExchangeCacheRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.exchangeCache(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -27,6 +27,53 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
+public nonisolated struct Flotilla_V1_ExchangeCacheRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var clusterID: Data = Data()
+
+  public var flushScripts: Bool = false
+
+  /// Sources to cache.
+  public var storeScripts: [Data] = []
+
+  /// SHA-1 digests in hexadecimal.
+  public var findScripts: [String] = []
+
+  public var findCursor: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Flotilla_V1_ExchangeCacheResponse: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// The sources that were found.
+  public var scripts: [Data] = []
+
+  /// The last key before the cursor. Absent if this node does not know the cursor.
+  public var cursorKey: Data {
+    get {_cursorKey ?? Data()}
+    set {_cursorKey = newValue}
+  }
+  /// Returns true if `cursorKey` has been explicitly set.
+  public var hasCursorKey: Bool {self._cursorKey != nil}
+  /// Clears the value of `cursorKey`. Subsequent reads from it will return its default value.
+  public mutating func clearCursorKey() {self._cursorKey = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _cursorKey: Data? = nil
+}
+
 public nonisolated struct Flotilla_V1_SyncNotificationsRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -299,6 +346,95 @@ public nonisolated struct Flotilla_V1_CountSubscribersResponse: Sendable {
 // MARK: - Code below here is support for the SwiftProtobuf runtime.
 
 fileprivate nonisolated let _protobuf_package = "flotilla.v1"
+
+nonisolated extension Flotilla_V1_ExchangeCacheRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ExchangeCacheRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}flush_scripts\0\u{3}store_scripts\0\u{3}find_scripts\0\u{3}find_cursor\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.clusterID) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.flushScripts) }()
+      case 3: try { try decoder.decodeRepeatedBytesField(value: &self.storeScripts) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.findScripts) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.findCursor) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.clusterID.isEmpty {
+      try visitor.visitSingularBytesField(value: self.clusterID, fieldNumber: 1)
+    }
+    if self.flushScripts != false {
+      try visitor.visitSingularBoolField(value: self.flushScripts, fieldNumber: 2)
+    }
+    if !self.storeScripts.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.storeScripts, fieldNumber: 3)
+    }
+    if !self.findScripts.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.findScripts, fieldNumber: 4)
+    }
+    if self.findCursor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.findCursor, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ExchangeCacheRequest, rhs: Flotilla_V1_ExchangeCacheRequest) -> Bool {
+    if lhs.clusterID != rhs.clusterID {return false}
+    if lhs.flushScripts != rhs.flushScripts {return false}
+    if lhs.storeScripts != rhs.storeScripts {return false}
+    if lhs.findScripts != rhs.findScripts {return false}
+    if lhs.findCursor != rhs.findCursor {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ExchangeCacheResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ExchangeCacheResponse"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}scripts\0\u{3}cursor_key\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedBytesField(value: &self.scripts) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self._cursorKey) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.scripts.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.scripts, fieldNumber: 1)
+    }
+    try { if let v = self._cursorKey {
+      try visitor.visitSingularBytesField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ExchangeCacheResponse, rhs: Flotilla_V1_ExchangeCacheResponse) -> Bool {
+    if lhs.scripts != rhs.scripts {return false}
+    if lhs._cursorKey != rhs._cursorKey {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
 
 nonisolated extension Flotilla_V1_SyncNotificationsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SyncNotificationsRequest"

@@ -611,6 +611,12 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._copySteps = newValue}
   }
 
+  /// Bytes of snapshots and shards that it has transferred or verified. 0 before release 0.4.0.
+  public var transferredBytes: UInt64 {
+    get {_storage._transferredBytes}
+    set {_uniqueStorage()._transferredBytes = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1007,7 +1013,7 @@ public nonisolated struct Flotilla_V1_Member: Sendable {
   /// In a leader's answer: what it knows of the member's log.
   public var matchIndex: UInt64 = 0
 
-  /// In a leader's response: the member has not responded within an election timeout.
+  /// In a leader's response: the member has not responded within two election timeouts.
   public var inactive: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -1418,7 +1424,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1469,6 +1475,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _certificateWarning: String = String()
     var _restartProblem: String = String()
     var _copySteps: [Flotilla_V1_CopyStep] = []
+    var _transferredBytes: UInt64 = 0
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1527,6 +1534,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _certificateWarning = source._certificateWarning
       _restartProblem = source._restartProblem
       _copySteps = source._copySteps
+      _transferredBytes = source._transferredBytes
     }
   }
 
@@ -1593,6 +1601,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 72: try { try decoder.decodeSingularStringField(value: &_storage._certificateWarning) }()
         case 73: try { try decoder.decodeSingularStringField(value: &_storage._restartProblem) }()
         case 74: try { try decoder.decodeRepeatedMessageField(value: &_storage._copySteps) }()
+        case 75: try { try decoder.decodeSingularUInt64Field(value: &_storage._transferredBytes) }()
         default: break
         }
       }
@@ -1749,6 +1758,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if !_storage._copySteps.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._copySteps, fieldNumber: 74)
       }
+      if _storage._transferredBytes != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._transferredBytes, fieldNumber: 75)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1806,6 +1818,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._certificateWarning != rhs_storage._certificateWarning {return false}
         if _storage._restartProblem != rhs_storage._restartProblem {return false}
         if _storage._copySteps != rhs_storage._copySteps {return false}
+        if _storage._transferredBytes != rhs_storage._transferredBytes {return false}
         return true
       }
       if !storagesAreEqual {return false}

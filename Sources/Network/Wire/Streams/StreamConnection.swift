@@ -106,6 +106,7 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     private var isGreeted = false
     /// No more calls are to be made here.
     private var isLeaving = false
+    private var hasAnnouncedShutdown: Bool = false
     private var timer: Scheduled<Void>?
     /// One timer for the earliest deadline, because most calls end long before theirs.
     private var deadlineTimer: (time: NIODeadline, task: Scheduled<Void>)?
@@ -207,6 +208,20 @@ package final class StreamConnection: ChannelDuplexHandler, @unchecked Sendable 
     package static func hasUnsentMessages(on channel: any Channel) -> Bool {
         let connection = try? channel.pipeline.syncOperations.handler(type: StreamConnection.self)
         return connection?.streams.values.contains { $0.hasUnsentMessages } ?? false
+    }
+
+    /// Asks the client once to start further calls elsewhere. Calls on their way are still accepted (RFC 9113, 6.8).
+    package static func announceShutdown(on channel: any Channel) {
+        channel.pipeline.handler(type: StreamConnection.self).whenSuccess { connection in
+            guard connection.isGreeted, !connection.farewell.isSaid,
+                let codec = try? channel.pipeline.syncOperations.context(handlerType: NIOHTTP2Handler.self),
+                !exchange(&connection.hasAnnouncedShutdown, with: true)
+            else { return }
+            // `NIOHTTP2Handler` refuses new streams after any GOAWAY, which grpcio does not retry, so this one bypasses it.
+            let header: [UInt8] = [0, 0, 8, 7, 0, 0, 0, 0, 0]
+            let highestStreamAndNoError: [UInt8] = [0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]
+            codec.writeAndFlush(NIOAny(channel.allocator.buffer(bytes: header + highestStreamAndNoError)), promise: nil)
+        }
     }
 
     /// Tells the client which calls were accepted, so that it can safely retry later ones on another node. Completes

@@ -20,6 +20,7 @@ extension NodeStatus {
         (leaderAddress, config, logTimeMs) = (wire.leaderAddress, wire.config, wire.logTimeMs)
         (engine, version) = (wire.engine, wire.version)
         (isControllerUnreachable, balancesLeaders) = (wire.controllerUnreachable, wire.balancesLeaders)
+        transferredBytes = wire.transferredBytes
         certificateWarning = wire.certificateWarning.isEmpty ? nil : wire.certificateWarning
         if wire.hasVersions { versions = Versions(wire.versions) }
         alarms = wire.alarms.map { Alarm(Alarm.Kind(rawValue: $0.kind), $0.message) }
@@ -95,6 +96,7 @@ extension NodeStatus {
         (wire.leaderAddress, wire.config, wire.logTimeMs) = (leaderAddress, config, logTimeMs)
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
+        wire.transferredBytes = transferredBytes
         wire.certificateWarning = certificateWarning ?? ""
         if let versions { wire.versions = versions.wire }
         wire.alarms = alarms.map { alarm in

@@ -57,6 +57,7 @@ struct AuthService<Machine: StateMachine>: Flotilla_V1_Auth.SimpleServiceProtoco
             // The caller goes on to its next address.
             throw KvError(.unavailable, "\(node.options.address) belongs to another cluster or group")
         }
+        if !request.address.isEmpty { editor?.pollers.record(request.address) }
         let row: [UInt8]? = try await node.readPolicyRow()
         var response: Flotilla_V1_FetchPolicyResponse = Flotilla_V1_FetchPolicyResponse()
         if AuthCalls.digest(of: row) != request.knownDigest { response.policy = Data(row ?? AuthPolicy().encoded) }

@@ -93,6 +93,7 @@ package struct CallRule: Sendable {
         "Relay/Deliver": node,
         "Relay/CountSubscribers": node,
         "Relay/SyncNotifications": node,
+        "Relay/ExchangeCache": node,
 
         // An admin may open only the export that a backup reads.
         "Peer/OpenExport": CallRule(permission: .admin) {

@@ -80,6 +80,18 @@ public final class GRPCListener: Sendable {
         self.endpoint = Address(host: endpoint.host, port: listening.channel.localAddress?.port ?? endpoint.port)
     }
 
+    /// Stops accepting connections, and waits until clients have closed theirs after a GOAWAY.
+    func redirectClients(within timeout: Duration) async {
+        let deadline = ContinuousClock.now + timeout
+        accepting.cancel()
+        _ = try? await accepting.value
+        // A connection may still be in its handshake.
+        while gate.count > 0, .now < deadline {
+            for channel in gate.channels { StreamConnection.announceShutdown(on: channel) }
+            guard (try? await Task.sleep(for: .milliseconds(20))) != nil else { return }
+        }
+    }
+
     /// Waits until clients have received the finished responses.
     func flush(until deadline: ContinuousClock.Instant) async {
         await gate.flush(until: deadline, hasOutput: StreamConnection.hasUnsentMessages)

@@ -11,6 +11,7 @@ struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
     let broker: PubSubBroker
     let notifier: KeyspaceNotifier
     let waits: WaitCoordinator?
+    let caches: SharedCaches
 
     func deliver(request: Flotilla_V1_DeliverRequest, context: ServerContext) async throws
         -> Flotilla_V1_DeliverResponse
@@ -39,6 +40,13 @@ struct RelayService: Flotilla_V1_Relay.SimpleServiceProtocol {
         guard request.clusterID.array == backend.clusterID else { throw KvError.anotherCluster }
         await notifier.sync(mapNumber: request.mapNumber)
         return Flotilla_V1_SyncNotificationsResponse()
+    }
+
+    func exchangeCache(request: Flotilla_V1_ExchangeCacheRequest, context: ServerContext) async throws
+        -> Flotilla_V1_ExchangeCacheResponse
+    {
+        guard request.clusterID.array == backend.clusterID else { throw KvError.anotherCluster }
+        return caches.respond(to: CacheRequest(request)).wire
     }
 
     func countSubscribers(request: Flotilla_V1_CountSubscribersRequest, context: ServerContext) async throws

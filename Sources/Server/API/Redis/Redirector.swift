@@ -13,6 +13,7 @@ struct Redirector: Sendable {
     /// Returns `nil` if the address has to be looked up.
     func cachedReply(to error: KvError, slot: Int) -> RESPValue? {
         switch error.code {
+        case .unavailable where error == GatewayState.starting: .error("LOADING \(error.message)")
         case let code where service.isProxy && code.isMisrouted: .error("TRYAGAIN \(error.message)")
         case .noLeader: nil
         case .notLeader: directory.known(error.leader).map { redirect(error, slot, to: $0) }

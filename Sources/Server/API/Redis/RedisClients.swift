@@ -74,6 +74,13 @@ final class RedisClients: Sendable {
 
     func close(_ id: Int64) { state.withLock { $0.clients[id] }?.close() }
 
+    /// Closes the connections of subscribers and blocked clients.
+    func closeWaiting() {
+        for client in state.withLock({ $0.clients }).values where client.isSubscriber || client.activity.isBlocked {
+            client.close()
+        }
+    }
+
     func end(_ id: Int64) { state.withLock { $0.clients[id] = nil } }
 
     func text(_ choice: ClientChoice, for own: Int64) -> String {

@@ -50,7 +50,8 @@ final class RedisConnection: ChannelDuplexHandler {
         var conversation = Conversation(
             id: id, password: service.password, isProxied: service.isProxy, isStandalone: service.isStandalone)
         conversation.isReplica = { service.isReplica }
-        (conversation.scripts, conversation.seed) = (service.scripts, .random(in: .min ... .max))
+        (conversation.scripts, conversation.seed) = (service.caches.scripts, .random(in: .min ... .max))
+        conversation.sharesCaches = service.isProxy
         scheduler = CommandScheduler(conversation, service.pipeline, Caller(origin: SessionOrigin(host: address)))
         budget = AnswerLoad(service.memory, Self.holderFlag | UInt64(id))
         flow = FlowControl(channel, scheduler, service.memory, Self.holderFlag | UInt64(id))

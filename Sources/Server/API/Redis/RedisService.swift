@@ -2,7 +2,6 @@ internal import FlotillaAdmission
 internal import FlotillaAuth
 internal import FlotillaPipeline
 internal import FlotillaRESP
-internal import FlotillaScripting
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -24,7 +23,7 @@ final class RedisService: Sendable {
     let password: [UInt8]?
     /// Of `password`, on a node with TLS.
     let passwordHash: PasswordHash?
-    let scripts: ScriptCache = ScriptCache()
+    let caches: SharedCaches
     let port: Mutex<Int> = Mutex(0)
     let status: @Sendable () async throws -> NodeStatus
 
@@ -36,13 +35,13 @@ final class RedisService: Sendable {
 
     init(
         _ backend: any RedisBackend, _ pipeline: RequestPipeline, _ broker: PubSubBroker, _ notifier: KeyspaceNotifier,
-        memory: MemoryLedger,
+        _ caches: SharedCaches, memory: MemoryLedger,
         meters: RedisMeters, status: @escaping @Sendable () async throws -> NodeStatus
     ) {
         let options = backend.options
         (self.backend, self.pipeline, self.broker, access) = (backend, pipeline, broker, backend.access)
         (self.memory, self.meters, self.status, password) = (memory, meters, status, options.respPassword)
-        (self.notifier, group) = (notifier, backend as? LocalGroup)
+        (self.notifier, self.caches, group) = (notifier, caches, backend as? LocalGroup)
         passwordHash = options.tls == nil ? nil : password.flatMap { try? PasswordHash(password: $0) }
         let calls = group?.node.statusCalls ?? StatusCalls(security: options.outgoing)
         directory = RedisDirectory { await calls.status(of: $0, isBrief: $1) }

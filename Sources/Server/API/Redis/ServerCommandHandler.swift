@@ -37,6 +37,11 @@ final class ServerCommandHandler: Sendable {
         case .replicas: return .integer(service.quorum - 1)
         case .clients(.own): return .lines(service.meters.clients.text(.own, for: client))
         case .slowLog(let question): return service.meters.answer(question)
+        case .sentinel(let query):
+            guard let gateway = service.backend as? GatewayState, service.isProxy else {
+                return .error("ERR SENTINEL needs a managed host in standalone or proxy mode")
+            }
+            return query.reply(master: service.advertisedAddress, isReady: gateway.wasReady)
         case .newSession:
             let token = (0..<SessionStamp.tokenBytes).map { _ in UInt8.random(in: .min ... .max) }
             return .string(SessionToken.text(token, end: HostClock.wall() + SessionToken.lifetime))
@@ -73,6 +78,7 @@ final class ServerCommandHandler: Sendable {
 
     func reply(to question: NodeQuestion) async -> RESPValue {
         do { return try await execute(question) } catch let error as KvError {
+            if error == GatewayState.starting { return .error("LOADING \(error.message)") }
             // There is no slot to redirect.
             guard error.code != .notLeader else {
                 return .error("ERR this node leads no shards now; ask the masters that CLUSTER SLOTS names")
@@ -91,7 +97,7 @@ final class ServerCommandHandler: Sendable {
     private func execute(_ question: NodeQuestion) async throws -> RESPValue {
         let (info, keys) = (ServerInfo(service: service), KeyScanner(service, caller, database))
         switch question {
-        case .time, .replicas, .slowLog, .newSession: return immediateReply(to: question) ?? .null
+        case .time, .replicas, .slowLog, .newSession, .sentinel: return immediateReply(to: question) ?? .null
         case .publish(let publication):
             if let denial = denial(of: publication) { return denial }
             try charge(publication.payload.count)
@@ -101,9 +107,18 @@ final class ServerCommandHandler: Sendable {
             return query.reply(service.isProxy ? await broker.clusterCounts(query) : broker.localCounts(query))
         case .checkScript(let source):
             let name = ScriptCache.name(of: source)
-            guard case .error(let text)? = await service.pipeline.compile(script: source) else { return .string(name) }
-            service.scripts.remove(name)
+            guard case .error(let text)? = await service.pipeline.compile(script: source) else {
+                await service.caches.broadcast(.store(scripts: [source]))
+                return .string(name)
+            }
+            service.caches.scripts.remove(name)
             return .error(text)
+        case .flushScripts:
+            await service.caches.broadcast(.flushScripts)
+            return .ok
+        case .fetch(let miss):
+            await service.caches.fetch(miss)
+            return .ok
         case .keysInSlot where service.isStandalone, .cluster where service.isStandalone:
             return .error("ERR This instance has cluster support disabled")
         case .clients(let choice): return .lines(service.meters.clients.text(choice, for: client))

@@ -16,10 +16,12 @@ struct GroupView: Sendable {
 
     let leader: NodeStatus
     let members: [Member]
+    /// A member that has applied this index has caught up.
+    let requiredIndex: UInt64
 
     /// - Parameter requiredIndex: the commit index of the previous survey. Under load, no follower has the current one.
     init?(_ statuses: [NodeStatus], requiredIndex: UInt64?) {
-        guard let leader = statuses.filter({ $0.role == .leader }).max(by: { $0.term < $1.term }) else { return nil }
+        guard let leader = statuses.leader else { return nil }
         func status(of member: NodeStatus.Member) -> NodeStatus? {
             statuses.first { $0.id == member.id && $0.term == leader.term }
         }
@@ -27,6 +29,7 @@ struct GroupView: Sendable {
         guard 2 * voters.count(where: { status(of: $0) != nil }) > voters.count else { return nil }
         self.leader = leader
         let required = requiredIndex ?? leader.commitIndex
+        self.requiredIndex = required
         members = leader.members.map { member in
             let isReady = status(of: member).map {
                 $0.takesPart && $0.alarms.isEmpty && $0.lastApplied >= required

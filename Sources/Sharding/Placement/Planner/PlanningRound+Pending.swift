@@ -149,8 +149,8 @@ extension PlanningRound {
         let members = group.members
         func rank(_ replica: ManagedReplica) -> (Int, Int) {
             let isReplaced = members.contains { $0.replaces == replica.id }
-            // A member on a full disk may never become ready, and any other choice would wait for it.
-            let isStuck = needsSpace(replica, view)
+            // A member on a full or stalled disk may never become ready, and any other choice would wait for it.
+            let isStuck = needsSpace(replica, view) || hasStalled(replica)
             return (
                 (isLost(replica) ? 8 : 0) + (isStuck ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
                 overlap(of: host(of: replica), with: members)
@@ -165,7 +165,9 @@ extension PlanningRound {
             return true
         }
         // Deleting the new replica frees its space, so its host would be chosen again at once.
-        if surplus.replaces != nil, needsSpace(surplus, view), let host = surplus.host { failedHosts.append(host) }
+        if surplus.replaces != nil && needsSpace(surplus, view) || hasStalled(surplus), let host = surplus.host {
+            failedHosts.append(host)
+        }
         group[replica: surplus.id]?.state = .leaving
         for member in members { group[replica: member.id]?.replaces = nil }
         note(group.name, "removing the replica on \(place(of: surplus))")
@@ -183,7 +185,8 @@ extension PlanningRound {
     private func mayLeave(_ replica: ManagedReplica, _ group: ManagedGroup, _ view: GroupView) -> Bool {
         let others = group.members(except: replica)
         let healthy = view.healthy(others).count
-        return healthy >= wanted || (needsSpace(replica, view) && others.count >= wanted && 2 * healthy > others.count)
+        let isStuck = needsSpace(replica, view) || hasStalled(replica)
+        return healthy >= wanted || (isStuck && others.count >= wanted && 2 * healthy > others.count)
     }
 
     private mutating func explainStay(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView) {

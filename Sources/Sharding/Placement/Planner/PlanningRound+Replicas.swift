@@ -47,6 +47,9 @@ extension PlanningRound {
                 needs.append((.addMissing, healthy.count, group, nil))
             } else if let full = unhealthy.first(where: isShortOfSpace), bestHost(for: group, replacing: full) != nil {
                 needs.append((.drain, healthy.count, group, full))
+            } else if unhealthy.count == 1, hasStalled(unhealthy[0]) {
+                wait(group.name, "the replica on \(place(of: unhealthy[0])) has stalled; check its disk")
+                needs.append((.drain, healthy.count, group, unhealthy[0]))
             } else if let replica = unhealthy.first(where: { !mustMove($0) }) {
                 explainWait(for: replica, of: group)
             } else if let moving = unhealthy.first ?? group.members.first(where: mustMove) {
@@ -65,6 +68,10 @@ extension PlanningRound {
         let subject = "the replica on \(place(of: replica))"
         if isShortOfSpace(replica) {
             return wait(group.name, "\(subject) has too little disk space to catch up; free some, or add a host")
+        }
+        if case let time = stallTime(of: replica), time >= planner.timing.hostTimeout {
+            let when = hasStalled(replica) ? "once the others are ready" : "in \((replaceAfter - time + 999) / 1_000) s"
+            return wait(group.name, "\(subject) has stalled; check its disk; it is replaced \(when)")
         }
         guard let missing = missingTime(of: replica) else { return note(group.name, "\(subject) is not ready") }
         if report(of: replica)?.condition == .failed { return note(group.name, "\(subject) has failed") }

@@ -87,6 +87,13 @@ struct PlanningRound {
         planner.missingSince[replica.name].map { now - min(now, $0) }
     }
 
+    /// 0 while the replica makes progress.
+    func stallTime(of replica: ManagedReplica) -> UInt64 {
+        planner.stalls[replica.name].map { now - min(now, $0.since) } ?? 0
+    }
+
+    func hasStalled(_ replica: ManagedReplica) -> Bool { stallTime(of: replica) >= replaceAfter }
+
     func isShortOfSpace(_ replica: ManagedReplica) -> Bool {
         statuses[replica.gid]?.contains { $0.id == replica.id && $0.isShortOfSpace } ?? false
     }

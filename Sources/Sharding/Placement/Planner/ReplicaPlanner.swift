@@ -30,6 +30,8 @@ package struct ReplicaPlanner: Sendable {
     private(set) var views: [GroupID: GroupView] = [:]
     /// By replica name: since when neither the controller nor the group's leader has reached it.
     private(set) var missingSince: [String: UInt64] = [:]
+    /// By replica name.
+    private(set) var stalls: [String: ReplicaStall] = [:]
     /// Since when a group has had no healthy member.
     private(set) var unavailableSince: [GroupID: UInt64] = [:]
     private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
@@ -74,7 +76,7 @@ package struct ReplicaPlanner: Sendable {
 
     private mutating func observe(_ registry: HostRegistry, _ statuses: [GroupID: [NodeStatus]], now: UInt64) {
         let old = self
-        (views, missingSince, unavailableSince, memberAddresses) = ([:], [:], [:], [:])
+        (views, missingSince, stalls, unavailableSince, memberAddresses) = ([:], [:], [:], [:], [:])
         contacts = contacts.filter { now < $1.time + timing.hostTimeout || registry[host: $0] != nil }
         failures = failures.filter { now < $1.time + 2 * timing.backoff.upperBound }
         for group in registry.groups {
@@ -87,7 +89,12 @@ package struct ReplicaPlanner: Sendable {
             }
             for replica in group.replicas where replica.state.runs {
                 let member = view?[replica.id]
-                let responds = responses.contains { $0.id == replica.id } && (member != nil || view == nil)
+                let (status, stall) = (responses.first { $0.id == replica.id }, old.stalls[replica.name])
+                stalls[replica.name] =
+                    if let view { ReplicaStall(of: replica.id, status, in: view, after: stall, now: now) } else {
+                        stall
+                    }
+                let responds = status != nil && (member != nil || view == nil)
                 let isPreparing = report(of: replica.host, now: now)?.replicas[replica.name]?.condition == .preparing
                 if member?.isActive == true || responds || isPreparing { continue }
                 // A host that returns gets the whole delay to start its replicas.
