@@ -9,7 +9,8 @@ extension World {
     private static let probeInterval: UInt64 = 50
 
     mutating func replaceNextHost() throws {
-        guard !isEnding, now < options.faultyTime + options.healingTime / 2 else { return }
+        // Hosts are rarely all ready during the other faults. Leaders are due after half of the healing time.
+        guard now < options.faultyTime + options.healingTime / 3 else { return }
         queue.schedule(.hosts { try $0.replaceNextHost() }, at: now + Self.probeInterval)
         let machines = managed.machines.filter { !$0.isDestroyed }
         guard maps.last?.groups.isEmpty == false, expectedGroups.allSatisfy({ leader(of: $0) != nil }),
