@@ -1,5 +1,6 @@
 """Clients that outlive a host. The recipes come from docs/operations/client-failover.md."""
 
+import binascii
 import hashlib
 import http.client
 import itertools
@@ -140,6 +141,17 @@ def isolated_host_disconnects_subscribers_and_blocked_clients(engine):
             expect((get(host, "/readyz")[0], PlainRedis(host.resp_port)(*discover)), (503, None))
         wait_ready(host)
         wait_for("discovery", lambda: PlainRedis(host.resp_port)(*discover) == [b"127.0.0.1", b"%d" % host.resp_port])
+
+
+@check(["rocksdb"])
+def even_split_makes_the_side_without_the_database_unready(engine):
+    with two_groups(engine).up() as cluster:
+        shard = binascii.crc_hqx(b"db0", 0) % 16384 * cluster.shards // 16384
+        owner = cluster.leader(cluster.owners()[shard])
+        other = next(host for host in cluster.hosts if host is not owner)
+        with frozen([owner]):
+            wait_for("unreadiness", lambda: "neither the data" in get(other, "/readyz")[1], 30)
+        wait_ready(other)
 
 
 @check(["mixed"])

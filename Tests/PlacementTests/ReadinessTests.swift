@@ -75,6 +75,12 @@ import Testing
         }
     }
 
+    @Test(arguments: [100, 101] as [GroupID]) func evenSplitKeepsTheSideWithTheDatabaseReady(own: GroupID) {
+        var isolation = HostIsolation()
+        _ = isolation.record(reached: [own], main: 100, peers: [[own], nil, nil], now: 0)
+        #expect((isolation.problem == nil) == (own == 100))
+    }
+
     @Test func electionDoesNotLookLikeAPartition() {
         var isolation = HostIsolation()
         for second in UInt64(0)..<20 {

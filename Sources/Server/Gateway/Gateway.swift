@@ -1,6 +1,7 @@
 internal import Client
 internal import Engines
 internal import FlotillaAdmission
+internal import FlotillaDataModel
 internal import FlotillaHTTPService
 internal import FlotillaPipeline
 package import Keyspace
@@ -118,6 +119,12 @@ package final class Gateway: Sendable {
     package func status(of address: String) async -> NodeStatus? {
         let status = await statusCalls.status(of: address, isBrief: true)
         return [[], state.clusterID].contains(status?.clusterID) ? status : nil
+    }
+
+    /// The group that serves Redis database 0. `nil` outside standalone mode.
+    package var defaultDatabaseGroup: GroupID? {
+        guard state.redisRouting == .standalone, let map = state.map, map.shardCount > 0 else { return nil }
+        return map[Slot.shard(of: RedisDatabase.standalone[0].prefix, shardCount: map.shardCount)].gid
     }
 
     package func keepStatusConnections(to addresses: [String]) { statusCalls.keepOnly(addresses) }

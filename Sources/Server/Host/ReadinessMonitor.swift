@@ -80,7 +80,11 @@ final class ReadinessMonitor: Sendable {
             return identity.map { $0.registry?.id == readiness.registry.id ? $0.reachedGroups ?? [] : [] }
         }
         guard !Task.isCancelled else { return false }
-        let disconnect = state.withLock { $0.isolation.record(reached: reached, peers: others, now: monotonicTime()) }
+        // A group that an operator has joined by hand is not surveyed.
+        let main = groups.first { $0.gid != .controller && $0.gid == gateway.defaultDatabaseGroup }?.gid
+        let disconnect = state.withLock {
+            $0.isolation.record(reached: reached, main: main, peers: others, now: monotonicTime())
+        }
         // A disconnected client must find the host unready.
         let problems = publish(surveys)
         if disconnect == .all { log.warning("disconnecting Redis clients, because \(problems[0])") }

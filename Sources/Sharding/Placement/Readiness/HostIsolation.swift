@@ -28,10 +28,15 @@ package struct HostIsolation: Sendable {
 
     /// Returns the Redis clients that should move to another host.
     ///
-    /// - Parameter peers: the groups that each peer has reached, or `nil` if it did not respond.
-    package mutating func record(reached: Set<GroupID>, peers: [Set<GroupID>?], now: UInt64) -> Disconnect? {
-        // Silent peers may have failed, so a host that still serves some keys must keep its clients.
-        let isAlone = reached.isEmpty && 2 * peers.count { $0 == nil } >= peers.count + 1
+    /// - Parameters:
+    ///   - main: the group that most clients need, if there is one.
+    ///   - peers: the groups that each peer has reached, or `nil` if it did not respond.
+    package mutating func record(reached: Set<GroupID>, main: GroupID? = nil, peers: [Set<GroupID>?], now: UInt64)
+        -> Disconnect?
+    {
+        // Silent peers may have failed, so a host that can still serve its clients must keep them.
+        let serves = main.map(reached.contains) ?? !reached.isEmpty
+        let isAlone = !serves && 2 * peers.count { $0 == nil } >= peers.count + 1
         // A strict superset leaves at least one host ready, however the links have failed.
         guard isAlone || peers.contains(where: { $0?.isStrictSuperset(of: reached) == true }) else {
             (problem, suspectedSince, hasDisconnected) = (nil, nil, false)
@@ -41,7 +46,7 @@ package struct HostIsolation: Sendable {
         suspectedSince = since
         let isConfirmed = now >= since + Self.confirmationTime
         if isAlone {
-            problem = "the host reaches no shard group, and no majority of the hosts"
+            problem = "the host reaches neither the data nor a majority of the hosts"
         } else if isConfirmed || problem != nil {
             problem = "the host cannot reach a shard group that other hosts can"
         }
