@@ -10,17 +10,9 @@ import urllib.request
 from pathlib import Path
 
 from checks import check
-from harness import PROGRAM, Cluster, Node, free_base, free_ports, preloaded, require, wait_for
+from faulty_disk import faulty_disk, stalled
+from harness import PROGRAM, Cluster, Node, free_base, free_ports, require, wait_for
 from redis_checks import Line
-
-STALLED_SYNC = """
-#include <stdlib.h>
-#include <unistd.h>
-int fdatasync(int file) {
-    while (access(getenv("STALL"), F_OK) == 0) usleep(10000);
-    return fsync(file);
-}
-"""
 
 
 def http(node, path):
@@ -40,18 +32,16 @@ def wait_healthy(cluster):
 def health_reports_lagging_and_frozen_nodes_and_a_lost_controller(engine):
     with Cluster(engine, groups=(100,), controllers=1, resp=["--http-port", "0"]) as cluster:
         leader, other, slow = cluster.group(100)
-        stall = Path(cluster.path, "stall")
-        slow.start({"STALL": str(stall), **preloaded(cluster.path, STALLED_SYNC)})
+        slow.start(faulty_disk(cluster))
         wait_healthy(cluster.up())
         cluster.run("group", "transfer-leader", "--gid", "100", "--to", leader.address)
         wait_for("readiness", lambda: http(slow, "/readyz") == "ok\n")
 
-        stall.touch()
-        cluster.put_many([(f"k{number}", 1) for number in range(300)])
-        require("behind the leader" in http(slow, "/readyz"), "a lagging follower is ready")
-        codes = [cluster.cli("health", "--can-stop", node.address)[0] for node in (other, slow)]
-        require(codes == [1, 0], f"--can-stop beside a lagging follower: {codes}")
-        stall.unlink()
+        with stalled(cluster, slow):
+            cluster.put_many([(f"k{number}", 1) for number in range(300)])
+            require("behind the leader" in http(slow, "/readyz"), "a lagging follower is ready")
+            codes = [cluster.cli("health", "--can-stop", node.address)[0] for node in (other, slow)]
+            require(codes == [1, 0], f"--can-stop beside a lagging follower: {codes}")
         wait_healthy(cluster)
 
         with Line(other.resp_port) as line:

@@ -12,30 +12,17 @@ import time
 
 from abort_checks import all_at
 from checks import check
-from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, preloaded, require, wait_for
+from faulty_disk import faulty_disk, stalled
+from harness import PROGRAM, Cluster, Writers, free_ports, own_mounts, require, wait_for
 from overload_checks import ask
 from redis_checks import Line
-
-# Each sync takes 10 ms more, and none ends while there is a file at CHECK_STALL.
-SLOW_DISK = """
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-static int slowly(long call, int file) {
-    const char *stall = getenv("CHECK_STALL");
-    do usleep(10000); while (stall && access(stall, F_OK) == 0);
-    return syscall(call, file);
-}
-int fsync(int file) { return slowly(SYS_fsync, file); }
-int fdatasync(int file) { return slowly(SYS_fdatasync, file); }
-"""
 
 
 @check(["mixed"], alone="it takes all that the machine has", on_disk=True)
 def a_move_converges_under_writers_at_full_rate(engine):
     with Cluster(engine, shards=2) as cluster:
         cluster.group_options += ["--cache-size", "160"]
-        cluster.up(preloaded(cluster.path, SLOW_DISK))
+        cluster.up(faulty_disk(cluster, delay_ms=10))
         for writers, size in ((64, 64 << 10), (1024, 1 << 10)):
             result = cluster.json(
                 "bench", "move", "--size", "8", "--value-size", str(size), "--moves", "1", "--writers", str(writers),
@@ -54,14 +41,12 @@ def a_move_converges_under_writers_at_full_rate(engine):
 def a_stall_of_all_disks_is_waited_out(engine):
     """For longer than an election timeout, as when they are one disk that somebody else writes much to."""
     with Cluster(engine, groups=(100,), controllers=1, shards=1, resp=True) as cluster:
-        stall = os.path.join(cluster.path, "stall")
-        cluster.up(preloaded(cluster.path, SLOW_DISK) | {"CHECK_STALL": stall})
+        cluster.up(faulty_disk(cluster, delay_ms=10))
         with Line(cluster.leader(100).resp_port) as line:
             require(line.ask("INCR", "count") == b":1", "the first write fails")
-            open(stall, "w").close()
-            line.send("INCR", "count")
-            time.sleep(0.9)
-            os.remove(stall)
+            with stalled(cluster, *cluster.nodes):
+                line.send("INCR", "count")
+                time.sleep(0.9)
             require((answer := line.answer()) == b":2", f"the client heard {answer}")
             require(line.ask("SLOWLOG", "GET", "1")[1][4] == ("*", b"$INCR", b"$count"), "it isn't among the slow commands")
 
@@ -69,13 +54,12 @@ def a_stall_of_all_disks_is_waited_out(engine):
 @check(["rocksdb"], alone="it tests the default election timeout")
 def a_leader_whose_disk_alone_stalls_hands_over(engine):
     with Cluster(engine, groups=(100,), controllers=1, shards=1) as cluster:
-        slow = preloaded(cluster.path, SLOW_DISK.replace("do usleep(10000); while (stall && access(stall, F_OK) == 0);",
-                                                         "while (stall && access(stall, F_OK) == 0) usleep(1000);"))
+        disk = faulty_disk(cluster)
         cluster.up()
         for node in cluster.group(100):
             node.kill()
         for node in cluster.group(100):
-            node.start(slow | {"CHECK_STALL": node.directory + ".stall"})
+            node.start(disk)
         cluster.run("kv", "put", "before", "the stall")
         leader = cluster.leader(100)
         with subprocess.Popen([PROGRAM, "kv", "batch", "--endpoints", cluster.endpoints], stdin=subprocess.PIPE,
@@ -87,12 +71,9 @@ def a_leader_whose_disk_alone_stalls_hands_over(engine):
                 return time.monotonic() - began
             for _ in range(20):
                 put()
-            open(leader.directory + ".stall", "w").close()
-            try:
+            with stalled(cluster, leader):
                 print(f"a put took {put() * 1000:.0f} ms")
                 wait_for("its word", lambda: "its disk has stalled" in leader.log_text())
-            finally:
-                os.remove(leader.directory + ".stall")
         cluster.wait_replicas_agree(100)
 
 

@@ -6,27 +6,12 @@ import signal
 import socket
 import time
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
 from checks import check
+from faulty_disk import faulty_disk, stalled
 from gateway_checks import PlainRedis, expect, get, paused
-from harness import Failure, preloaded, require, wait_for
+from harness import Failure, require, wait_for
 from managed_cluster import ManagedCluster, one_host
-
-# Syncs of the process whose ID names a file in HANG_DIRECTORY wait for as long as that file exists.
-HANGING_SYNC = r"""
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-static void hang(void) {
-    char path[4096];
-    snprintf(path, sizeof path, "%s/%d", getenv("HANG_DIRECTORY"), getpid());
-    while (access(path, F_OK) == 0) usleep(100000);
-}
-int fsync(int file) { hang(); return syscall(SYS_fsync, file); }
-int fdatasync(int file) { hang(); return syscall(SYS_fdatasync, file); }
-"""
 
 
 def wait_ready(host):
@@ -111,19 +96,19 @@ def starting_host_gives_retryable_errors_and_survives_sighup(engine):
 def replica_whose_fsync_hangs_is_replaced(engine):
     cluster = ManagedCluster(engine, hosts=4, shards=1)
     cluster.settings += ["--replace-after", "5"]
-    with cluster.up({**preloaded(cluster.path, HANGING_SYNC), "HANG_DIRECTORY": cluster.path}):
+    with cluster.up(faulty_disk(cluster)):
         leader = cluster.leader(100)
         victim = next(host for host in cluster.group(100) if host is not leader)
         replica = victim.replica(100)
-        Path(cluster.path, str(replica.pid)).touch()
         client = PlainRedis(leader.resp_port)
-        wait_for("unreadiness", lambda: client("INCR", "n") and get(victim, "/readyz")[0] == 503)
 
         def is_replaced():
             client("INCR", "n")
             members = cluster.json("group", "member", "list", "--gid", "100")
             return [member["voter"] and member["address"] != replica.address for member in members] == [True] * 3
 
-        wait_for("the replacement", is_replaced, 90, 1)
-        wait_ready(victim)
-        cluster.wait_replicas_agree(100)
+        with stalled(cluster, replica):
+            wait_for("unreadiness", lambda: client("INCR", "n") and get(victim, "/readyz")[0] == 503)
+            wait_for("the replacement", is_replaced, 90, 1)
+            wait_ready(victim)
+            cluster.wait_replicas_agree(100)
