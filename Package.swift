@@ -196,7 +196,13 @@ var targets: [Target] = [
     .target(
         name: "FlotillaPlacement", dependencies: ["Keyspace"], path: "Sources/Sharding/Placement",
         swiftSettings: settings),
-    .testTarget(name: "PlacementTests", dependencies: ["FlotillaPlacement", "Keyspace"], swiftSettings: tests),
+    // The cluster's problems and their remedies. Pure.
+    .target(
+        name: "FlotillaHealth", dependencies: ["FlotillaPlacement", "FlotillaSharding", "Keyspace"],
+        path: "Sources/Health", swiftSettings: settings),
+    .testTarget(
+        name: "PlacementTests", dependencies: ["FlotillaHealth", "FlotillaPlacement", "FlotillaSharding", "Keyspace"],
+        swiftSettings: tests),
     .testTarget(
         name: "ShardingTests",
         dependencies: [
@@ -225,11 +231,16 @@ var targets: [Target] = [
 
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
-        name: "FlotillaDashboardModel", dependencies: ["Bytes", "Keyspace", "FlotillaSharding", "FlotillaTelemetry"],
+        name: "FlotillaDashboardModel",
+        dependencies: [
+            "Bytes", "Keyspace", "FlotillaHealth", "FlotillaPlacement", "FlotillaSharding", "FlotillaTelemetry",
+        ],
         path: "Sources/Dashboard/Model", swiftSettings: unoptimized),
     .testTarget(
         name: "DashboardModelTests",
-        dependencies: ["Keyspace", "FlotillaDashboardModel", "FlotillaSharding", "FlotillaTelemetry"],
+        dependencies: [
+            "Keyspace", "FlotillaDashboardModel", "FlotillaHealth", "FlotillaSharding", "FlotillaTelemetry",
+        ],
         swiftSettings: tests),
 
     // A seeded group of replica drivers under virtual time, and a whole cluster.
@@ -237,7 +248,7 @@ var targets: [Target] = [
         name: "FlotillaSimulator",
         dependencies: [
             "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
-            "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP", "FlotillaPlacement",
+            "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP", "FlotillaPlacement", "FlotillaHealth",
         ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
@@ -469,7 +480,7 @@ if !coreOnly {
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaAdmission", "Bytes", "FlotillaCDashboardPages", "Client", "FlotillaDashboardModel",
                 "FlotillaHTTPService", "Keyspace",
-                "FlotillaSharding",
+                "FlotillaHealth", "FlotillaPlacement", "FlotillaSharding",
                 logging,
             ], path: "Sources/Dashboard/Server",
             swiftSettings: unoptimized),
@@ -496,7 +507,7 @@ if !coreOnly {
             dependencies: [
                 "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
                 "FlotillaDataModel",
-                "FlotillaCYAML",
+                "FlotillaCYAML", "FlotillaHealth",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect", "FlotillaWorkloads",
@@ -526,6 +537,9 @@ if !coreOnly {
             swiftSettings: tests),
     ]
 }
+
+targets.append(.target(name: "TestTraits", path: "Tests/TestTraits", swiftSettings: settings))
+for target in targets where target.isTest { target.dependencies.append("TestTraits") }
 
 // Set by scripts/test --unit. SwiftPM links all test targets into one program, so a filter alone builds them all.
 if let only = Context.environment["FLOTILLA_TEST_TARGET"] { targets.removeAll { $0.isTest && $0.name != only } }

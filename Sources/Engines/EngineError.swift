@@ -51,3 +51,9 @@ public enum EngineError: Error, Equatable, Sendable, CustomStringConvertible {
         }
     }
 }
+
+extension EngineError {
+    package static let outdatedCopy: EngineError = .mismatch(
+        "its directory lacks acknowledged writes, so it is an outdated copy or its disk ignores fsync; "
+            + "a replica with an empty directory must replace it")
+}

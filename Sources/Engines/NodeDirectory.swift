@@ -291,6 +291,13 @@ public final class NodeDirectory: Sendable {
     /// In an engine's directory: it is a copy.
     static let copyMark = "COPY"
 
+    package var isOutdated: Bool { fileExists("\(enginePath)/\(Self.copyMark)") }
+
+    /// Keeps servers from starting on the directory until it has a new incarnation.
+    package func markOutdated() throws(EngineError) {
+        try givingRoom { () throws(EngineError) in try markCopy(enginePath) }
+    }
+
     /// Locks a stopped node's directory, of whatever engine and role, and changes nothing else in it. For tools.
     public static func openStopped(_ path: String) throws(EngineError) -> NodeDirectory {
         guard try identity(at: path) != nil else {
@@ -360,7 +367,10 @@ public final class NodeDirectory: Sendable {
 
     /// The node has another life from now on: whoever knows the old one isn't heard any more.
     /// - Parameter incarnation: 32 hexadecimal digits.
-    public func renew(incarnation: String) throws(EngineError) { try change { $0.incarnation = incarnation } }
+    public func renew(incarnation: String) throws(EngineError) {
+        if unlink("\(enginePath)/\(Self.copyMark)") == 0 { try syncDirectory(enginePath) }
+        try change { $0.incarnation = incarnation }
+    }
 
     private func change(_ body: (inout DirectoryIdentity) -> Void) throws(EngineError) {
         try changing.withLock { (_) throws(EngineError) in

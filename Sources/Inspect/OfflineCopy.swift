@@ -93,6 +93,7 @@ public enum OfflineCopy {
         let copied = try make(other, from: source) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: kind)
             let copied = try copy(source, target, progress)
+            if source.isOutdated { try target.markOutdated() }
             try target.seal()
             return copied
         }

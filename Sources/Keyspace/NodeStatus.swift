@@ -173,6 +173,8 @@ public struct NodeStatus: Sendable, Equatable {
     public var reusableBytes: UInt64 = 0
     /// It refuses new values until there is room.
     public var isShortOfSpace = false
+    /// Of a leader: it refuses writes, or the larger ones, because a voter lacks disk space.
+    package var refusesWrites: Bool = false
 
     public var shards: [ShardStatus] = []
     /// Of a leader: the keys that were asked for most in the last seconds, the hottest first.

@@ -7,7 +7,7 @@ extension RaftCore {
 
     /// Tries to become leader. With `force` (the leader hands over) there is no pre-vote.
     mutating func campaign(force: Bool) {
-        guard isVoter(in: membership), !isBlocked else { return }
+        guard isVoter(in: membership), !isBlocked, !hasLostEntries else { return }
         if isDiskStanding, configuration.plant != .standingDiskCampaigns { return }
         // A committed change that is not applied here may have taken our vote away (etcd #7280).
         if hasCommittedChangeUnapplied, configuration.plant != .campaignsBeforeApplying { return }

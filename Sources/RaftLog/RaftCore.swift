@@ -129,6 +129,10 @@ public struct RaftCore: Sendable {
     /// pre-votes, granted by all, would raise its term again and again and take the others' pre-votes from them.
     var isDiskStanding = false
 
+    /// The disk lacks entries that this replica has acknowledged. Its vote could elect a leader without committed entries,
+    /// so it ignores all messages and never campaigns. Replace it with a new member.
+    public private(set) var hasLostEntries: Bool = false
+
     /// Indexes of membership entries that are in the log and not applied.
     package var unappliedMemberships: [LogIndex] = []
 
@@ -265,6 +269,11 @@ public struct RaftCore: Sendable {
 
     public mutating func receive(_ message: Message, now newNow: Milliseconds) {
         now = max(now, newNow)
+        if provesLostEntries(message) {
+            hasLostEntries = true
+            becomeFollower(term: term, leader: nil)
+        }
+        guard !hasLostEntries else { return }
         if message.term > term {
             switch message.body {
             case .requestVote(_, let isPreVote, let force):
@@ -297,7 +306,7 @@ public struct RaftCore: Sendable {
             handleAppend(message, previous: previous, entries: entries, leaderCommit: commit)
         case .heartbeat(let commit, let round):
             followLeader(message.from)
-            advanceCommit(to: min(commit, durableOrMatching(commit)))
+            advanceCommit(to: min(commit, log.last.index))
             send(.heartbeatReply(round: round), to: message)
         case .appended(let match): handleAppended(message.from, match: match)
         case .appendRejected(let previous, let hint): handleRejected(message.from, previous: previous, hint: hint)
@@ -316,8 +325,15 @@ public struct RaftCore: Sendable {
         }
     }
 
-    /// A heartbeat's commit never exceeds what the leader knows to match, so the log has it.
-    private func durableOrMatching(_ index: LogIndex) -> LogIndex { min(index, log.last.index) }
+    /// A heartbeat commits only entries that this replica has acknowledged in the heartbeat's term. An intact disk
+    /// therefore has both the entries and the term.
+    private func provesLostEntries(_ message: Message) -> Bool {
+        guard case .heartbeat(let acknowledged, _) = message.body, acknowledged > commit, message.term >= term,
+            acknowledged > log.last.index || message.term > term
+        else { return false }
+        // The replacement of a member may receive a heartbeat that was computed for its predecessor.
+        return membership[id].map { $0.incarnation == incarnation ?? $0.incarnation } == true
+    }
 
     private var hearsALeader: Bool {
         if configuration.plant == .noVoteLease { return false }

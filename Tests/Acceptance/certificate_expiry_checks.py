@@ -97,5 +97,5 @@ def health_warns_early_and_checks_the_files_for_a_restart(engine):
         node.expire("node", seconds=600)
         wait_for("a warning", lambda: b"node.crt expires on" in cluster.run("health"))
         report = cluster.json("health", "--can-stop", node.address)
-        subjects = [warning["subject"] for warning in report["warnings"]]
+        subjects = [warning["subject"] for warning in report["warnings"] if warning["kind"] != "diskFilling"]
         require(report["healthy"] and subjects == ["controller", f"{node.address} (group 100)"], f"{report}")

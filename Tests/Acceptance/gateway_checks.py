@@ -84,9 +84,8 @@ def check_http(cluster, host):
     expect([name for name in names if f"`{name}" not in reference], [])
     expect(re.findall(r'flotilla_server_has_leader{replica="(.*)"} 1', page), host.replicas())
     require('flotilla_hosts{status="up"} 3' in page and 'redis_commands_total{replica="gateway"}' in page, page)
-    # The first request starts the polling.
     dashboard = json.loads(get(host, "/api/dashboard")[1])
-    expect((dashboard["status"]["sequence"], dashboard["metrics"]["totalNodes"]), (1, 6))
+    expect(dashboard["metrics"]["totalNodes"], 6)
     listed = json.loads(get(host, "/api/hosts")[1])["overview"]["hosts"]
     expect({each["address"] for each in listed}, {each.address for each in cluster.hosts})
     expect([get(host, "/hosts.js")[0], get(host, "/", Host="other.invalid")[0]], [200, 421])

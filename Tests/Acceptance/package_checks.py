@@ -103,7 +103,7 @@ def host_metrics(engine):
 
         def complete_page():
             page = run("curl", "-fsS", "--noproxy", "*", f"http://127.0.0.1:{cluster.hosts[0].http_port}/metrics")
-            return "flotilla_backup_" in page and "flotilla_hosts" in page and page
+            return all(f"flotilla_{name}" in page for name in ("backup_", "hosts", "health_problems")) and page
 
         return wait_for("the host's metrics", complete_page, 30)
 

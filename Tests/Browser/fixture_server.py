@@ -262,9 +262,21 @@ class Cluster:
     def moves(self):
         return {"live": self.live, "history": self.history, "hold": self.hold, "waiting": self.waiting}
 
+    def problems(self):
+        found = []
+        for gid, group in self.groups.items():
+            faults = [("noLeader", "critical", group["leader"] is None and "no leader")]
+            for node in group["nodes"]:
+                faults += [("replicasDisagree", "critical", node["disagreement"]),
+                           ("replicaUnready", "degraded", node["error"])]
+            found += [{"kind": kind, "severity": severity, "groupId": gid, "subject": f"group {gid}", "problem": cause,
+                       "remedy": "start <b>it</b>"} for kind, severity, cause in faults if cause]
+        return found
+
     def dashboard(self):
         error = self.controller_error
         return {"topology": self.topology(), "metrics": self.metrics(), "shards": self.shards, "moves": self.moves(), "events": self.events[:100],
+                "problems": self.problems(),
                 "status": {"sequence": self.sequence, "version": "0.1.0", "allowActions": self.allow_actions, "updateIntervalMs": self.interval_ms,
                            "collectedAt": stamp(self.collected), "clusterId": "5f0c1e9ab3d4476e8a20",
                            "controller": {"reachable": not error, "error": error[0] if error else None, "since": error[1] if error else None},

@@ -51,7 +51,8 @@ import Testing
         cluster.observe()
 
         let dashboard = try object(cluster.model.dashboard())
-        try expect(dashboard, "topology metrics shards moves events status")
+        try expect(dashboard, "topology metrics shards moves events status problems")
+        try expect(first(dashboard["problems"]), "kind severity groupId subject problem remedy")
         try expect(
             dashboard["status"],
             "sequence version allowActions updateIntervalMs collectedAt clusterId controller missing")

@@ -1,9 +1,10 @@
 import Engines
+import TestTraits
 import Testing
 
 @Suite struct FamilyTurnoverTests {
     /// LMDB has 8192 handles for families; moves and snapshots use up new families for as long as a node lives.
-    @Test func handlesOfDroppedFamiliesAreUsedAgain() throws {
+    @Test(.optimizedOnly) func handlesOfDroppedFamiliesAreUsedAgain() throws {
         try withTemporaryDirectory { path in
             let engine = try EngineKind.lmdb.open(path)
             for number in UInt64(2)...8400 {

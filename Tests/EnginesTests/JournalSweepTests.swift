@@ -2,6 +2,7 @@
     import FlotillaEngineFaults
     import Engines
     import Foundation
+    import TestTraits
     import Testing
 
     /// A journal so small that its sweep goes round many times, against the engine in memory.
@@ -48,7 +49,9 @@
             return batch
         }
 
-        @Test(arguments: kinds, 1...2) func nothingIsLostAndNothingComesBack(kind: EngineKind, seed: UInt64) throws {
+        @Test(.optimizedOnly, arguments: kinds, 1...2) func nothingIsLostAndNothingComesBack(
+            kind: EngineKind, seed: UInt64
+        ) throws {
             try withTemporaryDirectory { place in
                 var random = SeededRandom(seed: seed)
                 func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }

@@ -1,6 +1,7 @@
 import Engines
 import FlotillaEngineFaults
 import Foundation
+import TestTraits
 import Testing
 
 /// Bounds the bytes read and the rows visited, on small data with a small cache.
@@ -148,7 +149,7 @@ import Testing
         }
     }
 
-    @Test func rocksDBFreesDeletedRowsThatHadBeenOverwritten() throws {
+    @Test(.optimizedOnly) func rocksDBFreesDeletedRowsThatHadBeenOverwritten() throws {
         try withTemporaryDirectory { directory in
             let engine = try open(.rocksdb, directory)
             for _ in 0..<5 { try write(0..<2_000, valueBytes: 1_000, to: engine) }

@@ -1,4 +1,5 @@
 import Engines
+import TestTraits
 import Testing
 
 @Suite struct LongKeyTests {
@@ -42,7 +43,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func longKeysAgreeWithAModel(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineKind.durable) func longKeysAgreeWithAModel(kind: EngineKind) throws {
         try withTemporaryDirectory { directory in
             var (engine, draws) = (try kind.open(directory), Draws(state: 1))
             defer { try? engine.close() }

@@ -1,5 +1,6 @@
 import Engines
 import FlotillaEngineFaults
+import TestTraits
 import Testing
 
 /// A power cut anywhere, with any part of what nobody synced on the disk: the directory opens, every synced batch is
@@ -7,7 +8,8 @@ import Testing
 ///
 /// scripts/check durability looks at many more states.
 @Suite(.serialized) struct PowerCutTests {
-    @Test(arguments: EngineKind.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineKind.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineKind) throws
+    {
         let report = try PowerCutCampaign(kind, batches: 40).run(seeds: 1..<2, statesPerLife: 15)
         let broken = report.failures.filter { !$0.isRefusal }
         #expect(broken.isEmpty, "\(broken.map(\.description).joined(separator: "\n"))")
@@ -23,7 +25,9 @@ import Testing
         #expect(unrecorded.isEmpty, "changed behind the recorder's back: \(unrecorded)")
     }
 
-    @Test(arguments: EngineKind.durable) func whatAnEngineShowsAfterOpeningIsDurable(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineKind.durable) func whatAnEngineShowsAfterOpeningIsDurable(kind: EngineKind)
+        throws
+    {
         let report = try PowerCutCampaign(kind, batches: 40).runReopened(seeds: 2..<3, killsPerLife: 8)
         #expect(report.failures.isEmpty, "\(report.failures.map(\.description).joined(separator: "\n"))")
         #expect(report.states == 16)
@@ -32,7 +36,7 @@ import Testing
         #expect(!lying.failures.isEmpty, "a disk that drops syncs went unnoticed")
     }
 
-    @Test(arguments: EngineKind.durable) func aDiskThatDropsSyncsIsFoundOut(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineKind.durable) func aDiskThatDropsSyncsIsFoundOut(kind: EngineKind) throws {
         let report = try PowerCutCampaign(kind, batches: 40, isDiskLying: true).run(seeds: 1..<2, statesPerLife: 8)
         #expect(!report.failures.isEmpty, "\(report)")
     }

@@ -1,5 +1,6 @@
 #if LMDB || SQLite
     import FlotillaEngineFaults
+    import TestTraits
     import Testing
 
     import Engines
@@ -13,7 +14,7 @@
             return start + (0..<below(21)).map { _ in [0, 1, 0x6b, 0xff][Int(below(4))] }
         }
 
-        @Test(arguments: 1...5) func rowsAreFoundInOrder(starts: Int) throws {
+        @Test(.optimizedOnly, arguments: 1...5) func rowsAreFoundInOrder(starts: Int) throws {
             var random = SeededRandom(seed: UInt64(starts))
             var overlay = Overlay(JournalShape(pieceBytes: 4_000))
             var model: [[UInt8]: [UInt8]?] = [:]

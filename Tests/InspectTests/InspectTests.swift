@@ -4,11 +4,14 @@ import FlotillaInspect
 import FlotillaInspectFixtures
 import Foundation
 import Keyspace
+import TestTraits
 import Testing
 
 /// What is found in a store, and that looking changes nothing.
 @Suite struct InspectTests {
-    @Test(arguments: EngineKind.durable) func everyCommandLeavesEveryFileAsItWas(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineKind.durable) func everyCommandLeavesEveryFileAsItWas(kind: EngineKind)
+        throws
+    {
         try Stores.with(kind) { stores in
             let before = try Stores.checksums(stores.root)
             for path in [stores.node, stores.snapshot] {

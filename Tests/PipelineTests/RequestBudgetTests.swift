@@ -3,6 +3,7 @@ import FlotillaPipeline
 import FlotillaRESP
 import FlotillaSharding
 import Keyspace
+import TestTraits
 import Testing
 
 @Suite struct RequestBudgetTests {
@@ -62,7 +63,7 @@ import Testing
         }
     }
 
-    @Test func theScriptsOfATransactionShareOneBudget() throws {
+    @Test(.optimizedOnly) func theScriptsOfATransactionShareOneBudget() throws {
         func exec(_ key: (Int) -> String) throws -> String? {
             let scripts = (0..<200).map { "EVAL SETBIT,{b}\(key($0)),67108863,1 1 b|" }
             return try client.run("MULTI|\(scripts.joined())EXEC").last
@@ -85,7 +86,7 @@ import Testing
         #expect(replies.last == "1 2 ERR 3 0" && node.scriptRuns == 3)
     }
 
-    @Test(arguments: [(ClusterVersion.v3, false), (.v4, true)])
+    @Test(.optimizedOnly, arguments: [(ClusterVersion.v3, false), (.v4, true)])
     func oneEntryExpiresABoundedNumberOfBytes(version: ClusterVersion, leavesKeys: Bool) throws {
         let node = try TestNode(version: version)
         for key in 0..<4 { try TestConnection(node).run("SETBIT {a}\(key) 67108863 1|PEXPIRE {a}\(key) 5") }

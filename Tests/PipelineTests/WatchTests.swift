@@ -1,6 +1,7 @@
 import FlotillaPipeline
 import FlotillaSharding
 import Keyspace
+import TestTraits
 import Testing
 
 /// A watch on a `TestNode`. Like a stream, it asks for updates only after it has been woken.
@@ -256,7 +257,7 @@ private final class TestWatch: @unchecked Sendable {
         #expect(try rig.open().error() == nil)
     }
 
-    @Test func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
+    @Test(.optimizedOnly) func limitsAndOldVersionsAreRefusedWithTheRemedy() throws {
         let rig = try Rig { $0.watchersMax = 1 }
         for number in 0..<WatchRegistration.prefixesMax { try rig.started(.prefix("\(number)")).close() }
         #expect(try rig.open(.prefix("more")).error()?.message.contains("1024 watched prefixes") == true)

@@ -15,6 +15,8 @@ struct ModelCluster {
     var freeBytes: [HostID: UInt64] = [:]
     /// By replica name.
     var failed: Set<String> = []
+    /// Directories that a host has, whatever the registry says.
+    var directories: [HostID: [String]] = [:]
     var converting: Set<String> = []
     var alarms: [NodeStatus.Alarm] = []
     /// By replica name.
@@ -70,6 +72,7 @@ struct ModelCluster {
     private func report(_ host: ManagedHost) -> HostReport {
         var report = HostReport(id: host.id, address: host.address, zone: host.zone)
         report.freeBytes = freeBytes[host.id] ?? .max
+        for name in directories[host.id] ?? [] { report.replicas[name] = .init(.stopped, engine: "") }
         for replica in registry.replicas(on: host.id) where replica.state != .deletable {
             report.replicas[replica.name] = .init(failed.contains(replica.name) ? .failed : .running, engine: "lmdb")
             report.replicas[replica.name]?.restart = converting.contains(replica.name) ? .convert : nil

@@ -1,5 +1,6 @@
 import FlotillaDataModel
 import Keyspace
+import TestTraits
 import Testing
 
 /// Counts the bytes that commands read.
@@ -117,7 +118,7 @@ private final class MeteredRows: RowSource {
     }
 
     /// The rows for `EVAL` access keys only through the other commands, each of which also runs in a script here.
-    @Test func everyCommandIsChargedForTheBytesThatItReadsAndWrites() throws {
+    @Test(.optimizedOnly) func everyCommandIsChargedForTheBytesThatItReadsAndWrites() throws {
         for spec in CommandSpec.groups.filter({ $0.name != "scripting" }).flatMap({ $0.commands }) + [.listKeys] {
             var successes = 0
             for (list, key) in argumentLists.flatMap({ list in keys.map { (list, $0) } }) {

@@ -2,6 +2,7 @@ import FlotillaDataModel
 import FlotillaRESP
 import FlotillaRedisFuzz
 import Foundation
+import TestTraits
 import Testing
 
 extension RESPValue {
@@ -60,7 +61,7 @@ extension RESPValue {
         }
     }
 
-    @Test func longestCommonSubsequencesAreLimitedAloneAndTogether() {
+    @Test(.optimizedOnly) func longestCommonSubsequencesAreLimitedAloneAndTogether() {
         database.send("MSET a", [Array(repeating: 1, count: 8_000), bytes("b"), Array(repeating: 1, count: 17_000)])
         #expect(database.send("LCS a a LEN") == .integer(8_000))
         #expect("\(database.send("LCS b b"))".contains("compare shorter strings"))
@@ -78,7 +79,7 @@ extension RESPValue {
         #expect(database.send("MEMORY USAGE k") == exact && (10_000..<30_000).contains { exact == .integer($0) })
     }
 
-    @Test(arguments: [5, 300, 3_000]) func damagedHyperLogLogsDoNotTrap(elements: Int) {
+    @Test(.optimizedOnly, arguments: [5, 300, 3_000]) func damagedHyperLogLogsDoNotTrap(elements: Int) {
         var random = SeededRandom(UInt64(elements))
         database.send("PFADD p", (0..<elements).map { bytes("\($0)") })
         let valid = database.send("GET p").bulk

@@ -2,6 +2,7 @@ import FlotillaAuth
 import FlotillaDataModel
 import FlotillaRESP
 import FlotillaScripting
+import TestTraits
 import Testing
 
 private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
@@ -114,7 +115,7 @@ private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "
     }
 
     /// The strings differ only in bytes that Lua does not hash.
-    @Test(arguments: ["return #ARGV", "return #redis.call('lrange')", "return #cjson.decode(ARGV[1])"])
+    @Test(.optimizedOnly, arguments: ["return #ARGV", "return #redis.call('lrange')", "return #cjson.decode(ARGV[1])"])
     func theCPULimitHoldsForCollidingStrings(source: String) {
         let items = (0..<60_000).map { Array(("-\(10_000 + $0)".map { "\($0)---" }.joined() + "-").utf8) }
             .map { $0 + repeatElement(0x2d, count: 124 - $0.count) }

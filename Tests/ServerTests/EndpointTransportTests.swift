@@ -7,6 +7,7 @@ import Keyspace
 import NIOCore
 import NIOHPACK
 import NIOPosix
+import TestTraits
 import Testing
 import Wire
 
@@ -92,7 +93,7 @@ private struct Empty: KvHandler {
     }
 
     /// The second are more than one connection takes.
-    @Test(.timeLimit(.minutes(20)), arguments: [200, 2_500])
+    @Test(.optimizedOnly, .timeLimit(.minutes(20)), arguments: [200, 2_500])
     func manyCallsAtOnceShareTheConnectionThatTheFirstOneOpens(count: Int) async throws {
         let listener = try await listen(at: try #require(Address("127.0.0.1:0")))
         let connection = Connection(listener.endpoint)

@@ -2,6 +2,7 @@ import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// Long keys and bulk commands, before and after cluster version 4.
@@ -45,7 +46,7 @@ import Testing
         #expect(try [reply("ltrim l 0 39999"), reply("llen l")] == [.status("OK"), .integer(40_000)])
     }
 
-    @Test func largeRangesOfASortedSetAreRemoved() throws {
+    @Test(.optimizedOnly) func largeRangesOfASortedSetAreRemoved() throws {
         try fill("zadd z", count: 46_000) { [bytes("\($0)"), bytes("\($0)") + padding] }
         #expect("\(try reply("zremrangebyscore z 0 44999", rules: .v3))".contains("67108864 bytes; remove the members"))
         let rebuilt = try run([typed("zremrangebyscore z 0 44999")], stores: false)
@@ -55,7 +56,9 @@ import Testing
         #expect(try [reply("zremrangebyscore z 0 44999"), reply("zcard z")] == [.integer(45_000), .integer(31_000)])
     }
 
-    @Test(arguments: [0, 460], [0, 1]) func removalsAgreeWithVersion3(nameBytes: Int, scoreStep: Int) throws {
+    @Test(.optimizedOnly, arguments: [0, 460], [0, 1]) func removalsAgreeWithVersion3(nameBytes: Int, scoreStep: Int)
+        throws
+    {
         let stem = String(repeating: "x", count: nameBytes)
         try fill("zadd z", count: 1_200) { [bytes("\($0 / 3 * 3 * scoreStep)"), bytes("\(stem)\(1_000 + $0)")] }
         for (low, high) in [(0, 255), (0, 1_150), (40, 1_199), (30, 1_160), (300, 900), (700, 702)] {

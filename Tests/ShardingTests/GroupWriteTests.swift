@@ -3,6 +3,7 @@ import Engines
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// Writes, and what makes a retried one execute once.
@@ -220,7 +221,7 @@ import Testing
 
     // MARK: - Bounds
 
-    @Test func atTheBoundNewSessionsAreBusyAndLiveOnesStay() throws {
+    @Test(.optimizedOnly) func atTheBoundNewSessionsAreBusyAndLiveOnesStay() throws {
         let bench = try Bench.group(shards: 1)
         let end = bench.now + 10_000
         func token(_ number: Int) -> [UInt8] { bigEndianBytes(0) + bigEndianBytes(UInt64(number)) }
@@ -267,7 +268,7 @@ import Testing
     }
 
     /// They are remembered for a while, and who closes them one after the other must not use up what others need.
-    @Test func oneClientCannotTakeTheRoomOfClosedSessions() throws {
+    @Test(.optimizedOnly) func oneClientCannotTakeTheRoomOfClosedSessions() throws {
         let bench = try Bench.group(shards: 1)
         func run(_ numbers: Range<Int>, from origin: UInt32) throws -> [GroupReply] {
             let tokens = numbers.map { bigEndianBytes(UInt64(origin)) + bigEndianBytes(UInt64($0)) }
@@ -331,7 +332,7 @@ import Testing
     }
 
     /// Or the client could never acknowledge the others.
-    @Test func theLowestUnansweredWriteFindsRoomInAFullRow() throws {
+    @Test(.optimizedOnly) func theLowestUnansweredWriteFindsRoomInAFullRow() throws {
         let bench = try Bench.group(shards: 1)
         let session = TestSession(1, end: bench.now + 1000)
         func append(_ sequence: UInt64) -> GroupCommand {
@@ -349,7 +350,7 @@ import Testing
     }
 
     /// Numbers far apart and long answers make a row long; a row that stays short for ever costs what its answers do.
-    @Test(arguments: [UInt64(1), 1 << 20, 1 << 50])
+    @Test(.optimizedOnly, arguments: [UInt64(1), 1 << 20, 1 << 50])
     func aSessionsRowIsBoundedInBytes(stride: UInt64) throws {
         let bench = try Bench.group(shards: 1)
         let session = TestSession(1, end: bench.now + 1000)

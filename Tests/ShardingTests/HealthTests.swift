@@ -23,24 +23,15 @@ import Testing
     }
 
     @Test func onlyTheUnreadyMemberCanStop() {
-        #expect(group(1).problems.isEmpty && group(1).refusalToStop("db0:5001") == nil)
+        #expect(group(1).readyMembers.count == 3 && group(1).refusalToStop("db0:5001") == nil)
         for degraded in [
             group(1) { if $0?.id == 2 { $0 = nil } }, group(1) { if $0?.id == 2 { $0?.lastApplied = 9 } },
             group(1) { $0?.members[2].isInactive = true }, group(1) { if $0?.id == 2 { $0?.isShortOfSpace = true } },
         ] {
-            #expect(degraded.problems.map(\.subject) == ["db2:5001 (group 1)"])
             #expect((0..<3).map { degraded.refusalToStop("db\($0):5001") == nil } == [false, false, true])
         }
         let busy = group(1, earlier: group(1)) { $0?.commitIndex = 90_000 }
-        #expect(busy.problems.isEmpty)
-    }
-
-    @Test func warningsAreNotProblems() {
-        #expect(group(1).warnings.isEmpty)
-        let expiring = group(1) { if $0?.id == 2 { $0?.certificateWarning = "a certificate expires" } }
-        #expect(expiring.problems.isEmpty && expiring.warnings.map(\.subject) == ["db2:5001 (group 1)"])
-        let alone = group(1) { $0?.members.removeLast(2) }
-        #expect(alone.problems.isEmpty && alone.warnings.map(\.subject) == ["group 1"])
+        #expect(busy.readyMembers.count == 3)
     }
 
     @Test func aMemberWithAnExpiredCertificateIsNotReady() {

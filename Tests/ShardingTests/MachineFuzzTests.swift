@@ -4,6 +4,7 @@ import FlotillaSharding
 import Foundation
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// No committed command may make apply throw or trap, whatever it holds, and every engine makes the same of it: a
@@ -72,7 +73,9 @@ import Testing
 
     /// How entries fall into batches is another thing on each replica, and so is when it was restarted; what they make of
     /// them must not be. Compared while shards are copied, too: what is noted of changes is the same whoever is asked.
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) func howEntriesFallIntoBatchesChangesNothing(seed: UInt64) throws {
+    @Test(.optimizedOnly, arguments: 1...12 as ClosedRange<UInt64>) func howEntriesFallIntoBatchesChangesNothing(
+        seed: UInt64
+    ) throws {
         var source = LifeSource(seed: seed)
         let replicas = try (0..<3).map { _ in try FuzzedReplica(MemoryEngine(), gid: 7) { GroupMachine() } }
         for round in 0..<60 {

@@ -1,6 +1,7 @@
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// Moves in a world where questions and answers are lost, leaders change at any step and both ends are restarted.
@@ -50,12 +51,12 @@ import Testing
         #expect(!world.notes.contains { $0.contains("is waiting") }, "\(world.notes)")
     }
 
-    @Test(arguments: [UInt64](1...40))
+    @Test(.optimizedOnly, arguments: [UInt64](1...40))
     func everyShardEndsWithExactlyOneOwnerWhateverFails(_ seed: UInt64) throws {
         try expectOneOwner(seed, aborts: false)
     }
 
-    @Test(arguments: [UInt64](1...40))
+    @Test(.optimizedOnly, arguments: [UInt64](1...40))
     func everyShardEndsWithExactlyOneOwnerWhicheverMovesAreAborted(_ seed: UInt64) throws {
         try expectOneOwner(seed, aborts: true)
     }

@@ -2,6 +2,7 @@ import Engines
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// How a node comes to take part, and how it ends.
@@ -273,7 +274,7 @@ import Testing
 
     /// Nodes that come, crash and lose their disks in any order, over a network that loses questions and answers: all
     /// founders have one record, whoever lost its disk after that has no vote, and in the end everybody runs.
-    @Test(arguments: UInt64(1)...200) func aGroupIsFoundedOnceWhateverFails(seed: UInt64) {
+    @Test(.optimizedOnly, arguments: UInt64(1)...200) func aGroupIsFoundedOnceWhateverFails(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let count = Int.random(in: 1...5, using: &random)
         struct Disk {

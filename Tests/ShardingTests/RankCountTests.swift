@@ -2,6 +2,7 @@ import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// Rows in memory, and the cost of the last transaction.
@@ -34,7 +35,7 @@ private final class Store {
     }
 
     /// Version 3 has no counts, and finds every result by a scan. Long names give deep trees, and longer ones ties.
-    @Test(arguments: [(0, 5_000), (0, 1), (440, 1), (446, 1), (460, 3)])
+    @Test(.optimizedOnly, arguments: [(0, 5_000), (0, 1), (440, 1), (446, 1), (460, 3)])
     func countsAgreeWithScans(padding: Int, scores: Int) throws {
         let (counted, scanned) = (Store(), Store())
         (counted.rules, scanned.rules) = (.v3, .v3)

@@ -3,6 +3,7 @@ import FlotillaDataModel
 import FlotillaSharding
 import Foundation
 import Keyspace
+import TestTraits
 import Testing
 
 /// A log entry keeps its meaning in every later release. A changed apply rule needs a new cluster version.
@@ -19,7 +20,7 @@ import Testing
         return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map(String.init)
     }
 
-    @Test(arguments: ["controller", "group"], 1...newest)
+    @Test(.optimizedOnly, arguments: ["controller", "group"], 1...newest)
     func everyEntryProducesItsRecordedHash(role: String, version: UInt32) throws {
         try replay(role, version)
     }

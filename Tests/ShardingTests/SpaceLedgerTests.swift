@@ -21,6 +21,20 @@ import Testing
         ledger.verdict(on: WriteSize(bytes: bytes), kind)
     }
 
+    @Test mutating func aRefusalIsReportedForAMinuteOrUntilTheWriteWouldFit() {
+        let small = [SpaceReport(.normal, budgetBytes: 100, applied: 1)]
+        measure(small)
+        #expect(!ledger.refusesWrites)
+        ledger.noteRefusal(of: WriteSize(bytes: 101))
+        #expect(ledger.refusesWrites)
+        measure([SpaceReport(.normal, budgetBytes: 101, applied: 1)])
+        #expect(!ledger.refusesWrites)
+        measure(small, now: 60_000)
+        #expect(!ledger.refusesWrites)
+        measure([SpaceReport(.removalsOnly, budgetBytes: 100, applied: 1)], now: 60_000)
+        #expect(ledger.refusesWrites)
+    }
+
     @Test mutating func aWriteCountsUntilTheSmallestDiskHasAppliedIt() {
         measure([SpaceReport(.normal, budgetBytes: 100, applied: 1)])
         #expect([verdict(100), verdict(101)] == [.admitted, .refused] && probed == [ids[1]])

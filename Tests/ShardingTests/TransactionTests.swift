@@ -3,6 +3,7 @@ import FlotillaDataModel
 import FlotillaSharding
 import Keyspace
 import RaftLog
+import TestTraits
 import Testing
 
 /// Several steps in one entry, and keys that end.
@@ -347,7 +348,7 @@ import Testing
     }
 
     /// A small request must not make a replica write for seconds.
-    @Test func whatATransactionTouchesIsBounded() throws {
+    @Test(.optimizedOnly) func whatATransactionTouchesIsBounded() throws {
         let bench = try Bench.group()
         let steps = (0..<8).map { ("{x}\($0)", KeyAction.overwrite(from: Limits.valueBytesMax - 1, [1])) }
         let transaction = KvTransaction(steps.map { KeyStep(bytes($0.0), $0.1) })

@@ -1,4 +1,5 @@
 import FlotillaSimulator
+import TestTraits
 import Testing
 
 @Suite struct HostScenarioTests {
@@ -28,15 +29,18 @@ import Testing
     }
 
     @Test(.sweep) func wipingAHostWheneverAllAreReadyLosesNothing() {
+        var outdatedCopies = 0
         for seed in UInt64(3)...6 {
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "rolling-wipe")
             let report = World.run(options)
             #expect(report.violation == nil && report.hostsLost >= 2)
+            outdatedCopies += report.outdatedCopies
         }
+        #expect(outdatedCopies > 0)
     }
 
-    @Test func initCreatesExactlyOneCluster() {
+    @Test(.optimizedOnly) func initCreatesExactlyOneCluster() {
         #expect((UInt64(1)...500).filter { InitSimulation.run(seed: $0) != nil } == [])
     }
 }

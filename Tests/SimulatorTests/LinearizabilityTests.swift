@@ -1,5 +1,6 @@
 import FlotillaSimulator
 import Keyspace
+import TestTraits
 import Testing
 
 /// Histories that one key can have, and others that it can't.
@@ -155,7 +156,7 @@ import Testing
     }
 
     /// As much at once as a hot shard has: what is known of the order makes it a matter of steps, not of luck.
-    @Test func athousandAtOnceAreDecidedByTheOrderInWhichTheyWereDone() {
+    @Test(.optimizedOnly) func athousandAtOnceAreDecidedByTheOrderInWhichTheyWereDone() {
         var operations: [ObservedOperation] = []
         var value: [UInt8] = []
         let count = 1_000

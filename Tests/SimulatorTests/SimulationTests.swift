@@ -1,6 +1,7 @@
 import FlotillaSimulator
 import RaftLog
 import Synchronization
+import TestTraits
 import Testing
 
 /// The simulator proves itself: one seed is one history, and bugs that are put back are found.
@@ -19,14 +20,14 @@ import Testing
         return lines.withLock { $0 }
     }
 
-    @Test func theSameSeedGivesTheSameTrace() {
+    @Test(.optimizedOnly) func theSameSeedGivesTheSameTrace() {
         let first = Self.trace(Self.options(7))
         #expect(first.count > 1_000)
         #expect(first == Self.trace(Self.options(7)))
         #expect(first != Self.trace(Self.options(8)))
     }
 
-    @Test(arguments: UInt64(1)...16) func theInvariantsHold(seed: UInt64) {
+    @Test(.optimizedOnly, arguments: UInt64(1)...16) func theInvariantsHold(seed: UInt64) {
         let report = Simulation.run(Self.options(seed))
         #expect(report.violation == nil, "seed \(seed): \(report.violation ?? "")")
         #expect(report.elections > 0 && report.acknowledged > 0 && report.reads > 0)

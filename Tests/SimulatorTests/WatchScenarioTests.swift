@@ -1,4 +1,5 @@
 import FlotillaSimulator
+import TestTraits
 import Testing
 
 @Suite struct WatchScenarioTests {
@@ -20,7 +21,7 @@ import Testing
         #expect(Self.events.filter { total.redis[$0] == 0 } == [] && total.moves > 0)
     }
 
-    @Test func theSameSeedGivesTheSameTrace() {
+    @Test(.optimizedOnly) func theSameSeedGivesTheSameTrace() {
         var traces: [[String]] = [[], []]
         for index in traces.indices { _ = run(6) { traces[index].append($0) } }
         #expect(traces[0].count > 1_000 && zip(traces[0], traces[1]).first { $0 != $1 } == nil)

@@ -1,6 +1,7 @@
 import FlotillaSimulator
 import Foundation
 import Synchronization
+import TestTraits
 import Testing
 
 /// A whole cluster: one seed is one history, the checks hold, and bugs above Raft that are put back are found.
@@ -18,7 +19,7 @@ import Testing
         return report
     }
 
-    @Test func theSameSeedGivesTheSameTrace() {
+    @Test(.optimizedOnly) func theSameSeedGivesTheSameTrace() {
         let first = Self.trace(3)
         #expect(first.count > 1_000)
         #expect(first == Self.trace(3))
@@ -149,7 +150,9 @@ import Testing
     }
 
     /// The machines and shells on what production has under them: one seed is the same history on each engine.
-    @Test(arguments: ["rocksdb", "lmdb", "sqlite"]) func theChecksHoldOnARealEngine(engine: String) throws {
+    @Test(.optimizedOnly, arguments: ["rocksdb", "lmdb", "sqlite"]) func theChecksHoldOnARealEngine(engine: String)
+        throws
+    {
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent("flotilla-world-\(UUID())").path
         defer { try? FileManager.default.removeItem(atPath: directory) }
         var options = World.Options(seed: 5)

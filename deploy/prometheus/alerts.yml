@@ -1,6 +1,21 @@
 groups:
   - name: flotilla
     rules:
+      - alert: FlotillaCritical
+        # Every host reports the whole cluster. The median ignores a host that is cut off.
+        expr: quantile by (job, kind) (0.5, flotilla_health_problems{severity="critical"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has a critical problem: {{ $labels.kind }}"
+          description: flotilla health prints the remedy.
+      - alert: FlotillaDegraded
+        expr: quantile by (job, kind) (0.5, flotilla_health_problems{severity="degraded"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster is degraded: {{ $labels.kind }}"
+          description: flotilla health prints the remedy.
       - alert: FlotillaNodeDown
         expr: up{job="flotilla"} == 0
         for: 1m

@@ -1,9 +1,9 @@
 public import ArgumentParser
-internal import Engines
+package import Engines
 internal import FlotillaCommandSupport
-internal import FlotillaInspect
+package import FlotillaInspect
 internal import FoundationEssentials
-internal import RaftLog
+package import RaftLog
 
 /// `flotilla group recover`.
 public struct RecoverCommand: ParsableCommand {
@@ -17,6 +17,8 @@ public struct RecoverCommand: ParsableCommand {
             With the flag, the node becomes the only member and commits its whole log. Writes that it never \
             received are lost. Start it as before, then add nodes with `flotilla group member add`. Delete the \
             other nodes' directories before restarting them, or they could elect a second leader.
+
+            On a host, use `flotilla host recover`.
             """)
 
     @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var db: String
@@ -40,19 +42,23 @@ public struct RecoverCommand: ParsableCommand {
             note("flotilla: nothing was changed; to make this node the only member, repeat with --force-new-membership")
             throw Exit.failed
         }
-        let done = try reportEngine { () throws(EngineError) in
-            var random = SystemRandomNumberGenerator()
-            return try recovery.force(
-                life: Incarnation(high: random.next(), low: random.next()),
-                time: Milliseconds(Date().timeIntervalSince1970 * 1000), acceptsDamage: acceptDamage)
-        }
+        let done = try reportEngine { () throws(EngineError) in try recovery.force(acceptsDamage: acceptDamage) }
         try StandardOutput.confirm(RecoveryText.done(recovery, done).joined(separator: "\n"))
     }
 }
 
+extension ForcedRecovery {
+    package func force(acceptsDamage: Bool) throws(EngineError) -> RecoveryNote {
+        var random = SystemRandomNumberGenerator()
+        return try force(
+            life: Incarnation(high: random.next(), low: random.next()),
+            time: Milliseconds(Date().timeIntervalSince1970 * 1000), acceptsDamage: acceptsDamage)
+    }
+}
+
 /// What an operator reads before and after a recovery.
-enum RecoveryText {
-    static func report(_ recovery: ForcedRecovery) -> [String] {
+package enum RecoveryText {
+    package static func report(_ recovery: ForcedRecovery) -> [String] {
         let group = recovery.group
         let rows = group.rows
         var lines = ["\(recovery.directory.path): \(recovery.identity.summary)"]
@@ -84,6 +90,7 @@ enum RecoveryText {
             unknown.
             """,
         ]
+        if recovery.directory.isOutdated { lines.append("  - This directory is known to lack acknowledged writes.") }
         if group.unapplied.isEmpty {
             lines.append("  - All entries in the log are known to be committed.")
         } else {

@@ -1,4 +1,5 @@
 internal import Bytes
+internal import FlotillaHealth
 internal import FlotillaTelemetry
 internal import Keyspace
 
@@ -6,7 +7,7 @@ extension ClusterModel {
     public func dashboard() -> Answer.Dashboard {
         Answer.Dashboard(
             topology: topology(), metrics: metrics(), shards: shards(), moves: moves(), events: events(limit: 100),
-            status: status())
+            status: status(), problems: health?.problems ?? [])
     }
 
     public func status() -> Answer.Status {

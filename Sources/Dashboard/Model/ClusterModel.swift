@@ -1,4 +1,6 @@
 internal import Bytes
+package import FlotillaHealth
+internal import FlotillaSharding
 public import Keyspace
 
 /// What a dashboard is, and says of itself.
@@ -55,6 +57,8 @@ public struct ClusterModel: Sendable {
     private(set) var moveLog = MoveLog()
     private(set) var historyLog = HistoryLog()
     private(set) var disagreements: Disagreements = Disagreements()
+    /// `nil` before the first observation.
+    package private(set) var health: ClusterHealth?
 
     /// Hot keys that fail this test are left out of the responses.
     package var isKeyVisible: @Sendable ([UInt8]) -> Bool = { _ in true }
@@ -103,6 +107,22 @@ public struct ClusterModel: Sendable {
         idle = Set(found)
         observedAt = now
         historyLog.add(sample(at: now))
+        health = ClusterHealth(healthObservation(observation), earlier: health)
+    }
+
+    private func healthObservation(_ observation: Observation) -> HealthObservation {
+        var result = HealthObservation(now: observation.at)
+        (result.map, result.controllerError) = (config?.map, configError)
+        (result.hosts, result.isManaged) = (observation.hosts, observation.isManaged)
+        result.differingShards = disagreements.shardsByGroup
+        let refusals = observation.nodes.reduce(into: [String: String]()) { $0[$1.address] = $1.refusal }
+        for group in allGroups where !group.nodes.isEmpty {
+            result.members[group.gid] = group.nodes.map {
+                GroupHealth.Member(
+                    address: $0.address, status: $0.answers ? $0.report : nil, refusal: refusals[$0.address])
+            }
+        }
+        return result
     }
 
     private mutating func observeConfig(_ result: Observation.ConfigResult, at now: UInt64) {

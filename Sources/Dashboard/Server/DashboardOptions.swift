@@ -1,10 +1,11 @@
 package import Client
+package import FlotillaPlacement
 package import FlotillaTLS
 public import Keyspace
 
 /// What a dashboard is told when it starts.
 public struct DashboardOptions: Sendable {
-    package typealias HostLister = @Sendable (ControllerClient) async throws -> (any HostList)?
+    package typealias HostLister = @Sendable (ControllerClient) async throws -> HostListing?
 
     public var listen: Address
     /// The controllers' addresses.
@@ -19,7 +20,7 @@ public struct DashboardOptions: Sendable {
     package var tls: ServerTLS?
     /// While authentication is off, serve requests without a client certificate.
     package var allowsAnonymous: Bool = true
-    /// Returns the body of `/api/hosts`, or `nil` for a cluster without managed hosts.
+    /// Returns `nil` for a cluster without managed hosts.
     package var listHosts: HostLister?
 
     var security: ClientSecurity { ClientSecurity(OutgoingSecurity(tls?.certificates)) }
@@ -34,10 +35,4 @@ public struct DashboardOptions: Sendable {
         self.allowActions = allowActions
         self.hosts = hosts
     }
-}
-
-/// The body of `/api/hosts`.
-package protocol HostList: Encodable, Sendable {
-    /// The gRPC addresses of the hosts that may be running.
-    var addresses: [String] { get }
 }

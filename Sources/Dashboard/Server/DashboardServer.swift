@@ -23,7 +23,7 @@ public final class DashboardServer: Sendable {
             refuse: Routes.refusal
         ) { await site.answer($0) }
         self.site = site
-        site.pollContinuously()
+        site.startPolling(slowsDown: false)
     }
 
     public func stop() {

@@ -1,10 +1,11 @@
 internal import FlotillaDashboardModel
 package import FlotillaHTTPService
+package import FlotillaHealth
 internal import FlotillaTLS
 internal import FoundationEssentials
 package import Logging
 
-/// The dashboard without a listener. By default, it polls the cluster only while somebody uses it.
+/// The dashboard without a listener.
 package struct DashboardSite: Sendable {
     private let routes: Routes
 
@@ -26,5 +27,8 @@ package struct DashboardSite: Sendable {
 
     package func answer(_ request: HTTPQuestion) async -> HTTPAnswer { await routes.answer(request) }
     package func stop() { routes.poller.stop() }
-    func pollContinuously() { routes.poller.startContinuously() }
+    /// - Parameter slowsDown: poll less often while there is no viewer.
+    package func startPolling(slowsDown: Bool = true) { routes.poller.start(slowsDown: slowsDown) }
+    /// By the latest observation; `nil` before the first.
+    package var problems: [HealthProblem]? { routes.poller.view.current.health?.problems }
 }

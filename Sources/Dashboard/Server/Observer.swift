@@ -1,5 +1,6 @@
 internal import Client
 internal import FlotillaDashboardModel
+internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Keyspace
 internal import Synchronization
@@ -24,6 +25,7 @@ final class Observer: Sendable {
     private let lastConfig = Mutex<HeldMap?>(nil)
     private let silent = Mutex<Set<String>>([])
     private let listHosts: DashboardOptions.HostLister?
+    private let hasSeenHost: Atomic<Bool> = Atomic(false)
     private let gateways: Mutex<[String]> = Mutex([])
 
     init(_ controllers: [String], security: ClientSecurity, listHosts: DashboardOptions.HostLister?) {
@@ -33,6 +35,9 @@ final class Observer: Sendable {
         status = StatusClient(timeout: Self.patience, security: security)
         known = Mutex(controllers)
     }
+
+    /// Unix milliseconds.
+    static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
     var responsiveNodes: [String] { responsive.withLock { $0.isEmpty ? controllers : $0 } }
 
@@ -49,13 +54,17 @@ final class Observer: Sendable {
         let before = targets(lastConfig.withLock { $0 })
         async let seen = ask(before)
         async let members = askControllers()
-        async let hosts = askGateways()
+        let knownHosts = gateways.withLock { $0 }
+        async let seenHosts = askGateways(knownHosts)
         let result: Observation.ConfigResult
+        var listing: HostListing?
         switch await answer {
-        case .success(let config):
+        case .success(let (config, hosts)):
+            listing = hosts
+            gateways.withLock { $0 = hosts?.overview.hosts.filter { $0.status != .dead }.map(\.address) ?? [] }
             lastConfig.withLock { $0 = config }
             result = .answered(config)
-        case .failure(let error): result = .failed(error.message)
+        case .failure(let error): result = .failed((error as? ClientError)?.message ?? "\(error)")
         }
         let now = targets(lastConfig.withLock { $0 })
         let asked = Set(before)
@@ -65,22 +74,17 @@ final class Observer: Sendable {
         silent.withLock {
             $0 = Set(nodes.filter { if case .failed = $0.result { true } else { false } }.map(\.address))
         }
-        let observedHosts = await hosts
+        let observedHosts = await seenHosts + askGateways(gateways.withLock { $0.filter { !knownHosts.contains($0) } })
         status.keepOnly(now.map(\.address) + known.withLock { $0 } + observedHosts.map(\.address))
         var observation = Observation(
-            at: UInt64(max(0, Date().timeIntervalSince1970 * 1000)), config: result, nodes: nodes)
-        observation.gateways = observedHosts
+            at: Self.now, config: result, nodes: nodes)
+        (observation.gateways, observation.hosts) = (observedHosts, listing)
+        observation.isManaged = !observedHosts.isEmpty || hasSeenHost.load(ordering: .relaxed)
         return observation
     }
 
-    /// Polls the known hosts while it lists them again, so that a controller outage does not hide them.
-    private func askGateways() async -> [NodeObservation] {
-        let before = gateways.withLock { $0 }
-        async let seen = ask(before.map { Target(gid: .controller, place: 0, address: $0) })
-        guard let listed = try? await listHosts?(controller)?.addresses else { return await seen }
-        gateways.withLock { $0 = listed }
-        let added = Set(listed).subtracting(before).map { Target(gid: .controller, place: 0, address: $0) }
-        return await seen + ask(added)
+    private func askGateways(_ addresses: [String]) async -> [NodeObservation] {
+        await ask(addresses.map { Target(gid: .controller, place: 0, address: $0) })
     }
 
     /// A managed host's address stands for all members of its controller.
@@ -94,6 +98,7 @@ final class Observer: Sendable {
                 continue
             }
             known.withLock { $0 = members }
+            hasSeenHost.store(true, ordering: .relaxed)
             return await askKnown()
         }
         return nodes
@@ -105,8 +110,8 @@ final class Observer: Sendable {
         }
     }
 
-    private func query() async -> Result<HeldMap, ClientError> {
-        do throws(ClientError) { return .success(try await controller.query()) } catch { return .failure(error) }
+    private func query() async -> Result<(HeldMap, HostListing?), any Error> {
+        do { return .success(try await (controller.query(), listHosts?(controller))) } catch { return .failure(error) }
     }
 
     private func ask(_ targets: [Target]) async -> [NodeObservation] {
@@ -138,14 +143,18 @@ final class Observer: Sendable {
 
     private func ask(_ target: Target) async -> NodeObservation {
         let result: NodeObservation.Result
+        var refusal: String?
         do throws(ClientError) {
             var report = try await status.node(target.address)
             report.takenAt = UInt64(max(1, (ContinuousClock.now - began) / .milliseconds(1)))
             result = .answered(report)
         } catch {
             result = .failed(error.message)
+            if error.code == .failedPrecondition { refusal = error.message }
         }
-        return NodeObservation(gid: target.gid, id: UInt64(target.place), address: target.address, result: result)
+        var node = NodeObservation(gid: target.gid, id: UInt64(target.place), address: target.address, result: result)
+        node.refusal = refusal
+        return node
     }
 
     /// Members of the controller that nobody has named, or that were added since. If none of them can be reached from

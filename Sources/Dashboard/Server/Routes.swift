@@ -77,7 +77,7 @@ struct Routes: Sendable {
             guard let hosts = try await listHosts?(viewer.session.controller) else {
                 return .json(200, ["managed": false])
             }
-            return .json(200, hosts)
+            return .json(200, HostsReport(hosts, now: Observer.now))
         case .metrics: return .json(200, view.current(for: viewer.rights).metrics())
         case .moves: return .json(200, view.current.moves())
         case .events:
@@ -85,7 +85,9 @@ struct Routes: Sendable {
             return .json(200, Answer.Events(events: view.current.events(limit: limit)))
         case .history:
             let window = try question.number("window", 1...3_600, default: 300)
-            return .json(200, view.current.history(windowSeconds: window))
+            var history = view.current.history(windowSeconds: window)
+            history.idleIntervalMs = poller.idleInterval.map { UInt64($0 / .milliseconds(1)) }
+            return .json(200, history)
         case .stream:
             // Before the first look there is nothing to begin with.
             let first = view.current.sequence > 0 ? try view.frame(for: .unrestricted) : nil

@@ -49,6 +49,13 @@ public final class MemoryEngine: StorageEngine {
         }
     }
 
+    /// An independent engine with the rows that are durable now, like a snapshot of the disk.
+    package func copyOfDisk() -> MemoryEngine {
+        let (copy, families) = (MemoryEngine(), state.withLock { $0.durable })
+        copy.state.withLock { ($0.families, $0.synced, $0.durable) = (families, families, families) }
+        return copy
+    }
+
     /// What a crash at this moment is sure to leave, damage apart.
     public func durableSnapshot() -> any ReadSnapshot { MemorySnapshot(state.withLock { $0.durable }) }
 

@@ -113,14 +113,19 @@ public final class ForcedRecovery {
     public func force(life: Incarnation, time: Milliseconds, acceptsDamage: Bool = false) throws(EngineError)
         -> RecoveryNote
     {
+        try check(acceptsDamage: acceptsDamage)
+        return try FileOwner.preserving(in: directory.path) { () throws(EngineError) in
+            try rewrite(life: life, time: time)
+        }
+    }
+
+    /// Throws if `force` would refuse the replica.
+    package func check(acceptsDamage: Bool) throws(EngineError) {
         if let refusal { throw .mismatch(refusal) }
         if let quarantine, unfinished == nil, !acceptsDamage {
             throw quarantine.refusal(
                 for: directory.path,
                 remedy: "recover another node, restore a backup, or give --accept-damage to serve this copy as it is")
-        }
-        return try FileOwner.preserving(in: directory.path) { () throws(EngineError) in
-            try rewrite(life: life, time: time)
         }
     }
 

@@ -28,6 +28,7 @@ extension RequestPipeline {
                 guard verdict == .admitted else { break }
                 (count, request.reservedBytes) = (count + 1, size.bytes)
             }
+            if count == 0, verdict == .refused { ledger.noteRefusal(of: size) }
             ledger.reserve(request.reservedBytes)
             return ledger.allowance
         }
@@ -73,7 +74,10 @@ extension RequestPipeline {
 
     /// The error for a write that exceeded its allowance.
     func error(lacking size: WriteSize) -> KvError {
-        guard group?.space.withLedger({ $0.fitsAlone(size) }) == true else { return .diskFull }
+        guard group?.space.withLedger({ $0.fitsAlone(size) }) == true else {
+            group?.space.withLedger { $0.noteRefusal(of: size) }
+            return .diskFull
+        }
         // Every replica executes each attempt, so a large write waits longer: 16 ms per MiB.
         var error = KvError.diskBusy
         error.retryAfterMilliseconds += .init(size.bytes >> 16)

@@ -1,3 +1,4 @@
+internal import Engines
 internal import RaftLog
 
 /// A driver with the inputs of its round, and what was last said of it. Whoever has the turn has it.
@@ -27,6 +28,7 @@ struct Driving: Sendable {
     private var resignation: RaftCore.Resignation?
     private var begunTerm: Term = 0
     private var clockJumps = false
+    private var hasLostEntries: Bool = false
 
     init(_ driver: ReplicaDriver, tickInterval: Milliseconds, now: Milliseconds) {
         self.driver = driver
@@ -122,6 +124,7 @@ struct Driving: Sendable {
             waitsFor = driver.waitsFor
             events.append(.waits(forStaged: waitsFor))
         }
+        if driver.core.hasLostEntries, !exchange(&hasLostEntries, with: true) { events.append(.failed(.outdatedCopy)) }
         return events
     }
 }

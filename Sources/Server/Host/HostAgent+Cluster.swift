@@ -2,6 +2,7 @@ internal import Client
 internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FoundationEssentials
 internal import Keyspace
 internal import Logging
 
@@ -78,6 +79,8 @@ extension HostAgent {
         if others.contains(where: { $0.address == options.address }) {
             throw ServeError("another host already runs at \(options.address); choose another address", exitCode: 69)
         }
+        // Replicas from before a forced recovery must not start, because they could form their old quorum.
+        if !contact.isCurrent { followLatest(of: others.compactMap(\.registry)) }
         guard let registry, let foreign = others.first(where: { $0.registry != nil }),
             !others.contains(where: { $0.registry?.id == registry.id })
         else { return }
@@ -140,10 +143,11 @@ extension HostAgent {
         (report.starts, report.isStarting) = (directory.savedStarts, isStarting)
         report.freeBytes = diskFreeBytes(directory.path) ?? .max
         report.replicas = replicas.mapValues(\.report)
-        // An assigned directory that the supervisor has not examined yet must not look deleted.
-        for replica in registry.replicas(on: id)
-        where report.replicas[replica.name] == nil && fileExists("\(directory.replicasPath)/\(replica.name)") {
-            report.replicas[replica.name] = HostReport.Replica(.stopped, engine: "")
+        report.replicasPath = URL(filePath: directory.replicasPath).path
+        // Directories that are set aside, or that the supervisor has not examined yet.
+        for name in directoryEntries(directory.replicasPath) ?? []
+        where report.replicas[name] == nil && ManagedReplica.isName(name) {
+            report.replicas[name] = HostReport.Replica(.stopped, engine: "")
         }
         let host = Address(options.address)?.host ?? ""
         let gateway = options.gateway
@@ -157,10 +161,8 @@ extension HostAgent {
     func fetchRegistry() async throws {
         let known = options.join + contact.callers + (registry?.hosts.map(\.address) ?? [])
         let found = await askPeers(known.filter { $0 != options.address }).compactMap(\.registry)
-        if let registry {
-            if let newer = found.first(where: { $0.id == registry.id && $0.revision > registry.revision }) {
-                follow(newer)
-            }
+        if registry != nil {
+            followLatest(of: found)
         } else if let cluster = found.max(by: { $0.revision < $1.revision }) {
             guard found.allSatisfy({ $0.id == cluster.id }) else {
                 throw ServeError("--join names hosts of different clusters; correct it", exitCode: 64)
@@ -174,6 +176,10 @@ extension HostAgent {
                 "waiting for the hosts in --join; for a new cluster, run `flotilla init --endpoints \(options.address)`"
             )
         }
+    }
+
+    private func followLatest(of candidates: [HostRegistry]) {
+        for candidate in candidates where registry.map(candidate.supersedes) == true { follow(candidate) }
     }
 
     private func askPeers(_ addresses: [String]) async -> [HostIdentity] {

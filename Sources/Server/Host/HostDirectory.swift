@@ -53,7 +53,7 @@ struct HostDirectory {
         contents.engine = engine
     }
 
-    private static func read(_ path: String) throws -> Contents? {
+    static func read(_ path: String) throws -> Contents? {
         let file = "\(path)/HOST"
         guard fileExists(file) else {
             guard let other = directoryEntries(path)?.first(where: { !["HOST.new", "lost+found"].contains($0) }) else {

@@ -132,8 +132,10 @@ package final class PlacementService: ControllerExtension {
                 $0.state != .removed && state.planner.silence(of: $0.id, now: monotonicTime()) > Self.lateTime
             }
         }
+        // A force-recovered controller may have reused the revision that a returning host has.
+        let isCurrent = registry.revision == report.revision && !report.isStarting
         return ReportResponse(
-            registry: registry.revision == report.revision ? nil : registry, silent: silent.map(\.address))
+            registry: isCurrent ? nil : registry, silent: silent.map(\.address))
     }
 
     private func readOrSeed(_ seed: HostRegistry?) async throws -> HostRegistry? {

@@ -45,7 +45,7 @@ extension Node {
         }
         guard active.contains(target) else {
             throw KvError(
-                .failedPrecondition, "node \(target) is not a reachable voter; see `flotilla group member list`")
+                .failedPrecondition, "node \(target) is not a reachable voter; see `flotilla health`")
         }
         log.info("transferring leadership to node \(target)")
         host.transferLeadership(to: target)

@@ -1,4 +1,6 @@
 internal import Engines
+internal import FlotillaPipeline
+internal import FlotillaSharding
 internal import FlotillaTLS
 internal import Keyspace
 internal import RaftHost
@@ -42,6 +44,7 @@ extension Node {
         }
         status.isShortOfSpace =
             space.isShort || space.lacksSpaceToCatchUp(needsShard: self.host?.status.waitsFor != nil)
+        status.refusesWrites = role == .leader && space.account.withLedger { $0.refusesWrites }
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)

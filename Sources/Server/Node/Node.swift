@@ -410,7 +410,7 @@ final class Node<Machine: StateMachine>: Sendable {
             log.critical(
                 """
                 \(error); check the disk; unless a repair follows, replace this member once the others are healthy: \
-                `flotilla group member replace`
+                `flotilla group member replace \(id) --gid \(options.gid)`
                 """)
         case .clockJumped(let ahead):
             if ahead > 0 {
@@ -425,6 +425,10 @@ final class Node<Machine: StateMachine>: Sendable {
             }
         case .failed(let error):
             log.critical("the replica has stopped: \(error)")
+            if error == .outdatedCopy {
+                // The next leader will not know which entries this replica has acknowledged.
+                do throws(EngineError) { try directory.markOutdated() } catch { log.error("\(error)") }
+            }
             fail(.stopped(error))
         }
     }

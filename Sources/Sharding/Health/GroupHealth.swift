@@ -26,14 +26,13 @@ package struct GroupHealth: Sendable {
         }
     }
 
-    package struct Problem: Sendable, Equatable, Encodable {
-        package let subject: String
-        package let problem: String
-        package let remedy: String
-
-        package init(_ subject: String, _ problem: String, remedy: String) {
-            (self.subject, self.problem, self.remedy) = (subject, problem, remedy)
-        }
+    package enum Unreadiness: Sendable, Equatable {
+        case refusesConnection(reason: String)
+        case unreachable
+        case notParticipating(reason: String)
+        case noLeader
+        case cutOffFromLeader
+        case behind(entries: UInt64)
     }
 
     package let gid: GroupID
@@ -52,67 +51,15 @@ package struct GroupHealth: Sendable {
     }
 
     package var name: String { gid == .controller ? "controller" : "group \(gid)" }
-    package var readyMembers: [Member] { members.filter { readinessProblem(of: $0) == nil } }
+    package var readyMembers: [Member] { members.filter { unreadiness(of: $0) == nil } }
 
-    private func readinessProblem(of member: Member) -> Problem? {
-        func problem(_ text: String, _ remedy: String) -> Problem {
-            Problem("\(member.address) (\(name))", text, remedy: remedy)
-        }
-        if let refusal = member.refusal { return problem("no secure connection", refusal) }
-        guard let status = member.status else {
-            return problem("unreachable", "start the node, or replace it with `flotilla group member replace`")
-        }
-        if let text = status.participationProblem { return problem(text, "if this persists, read the node's log") }
-        guard let leader = leader?.status else { return problem("its leader is unreachable", "wait for the election") }
-        if leader.members.contains(where: { $0.id == status.id && $0.isInactive }) {
-            return problem("the leader cannot reach it", "check the network and the firewall between the nodes")
-        }
-        guard status.lastApplied < requiredIndex else { return nil }
-        return problem(
-            "\(requiredIndex - status.lastApplied) entries behind the leader",
-            "wait for it to catch up; if it does not, check its disk")
-    }
-
-    package var problems: [Problem] {
-        var problems: [Problem] =
-            leader == nil
-            ? [
-                Problem(
-                    name, "no leader",
-                    remedy: "start a majority of its nodes; if they are lost, see `flotilla group recover`")
-            ] : []
-        for member in members {
-            if let problem = readinessProblem(of: member) { problems.append(problem) }
-            guard let status = member.status else { continue }
-            func add(_ text: String, _ remedy: String) {
-                problems.append(Problem("\(member.address) (\(name))", text, remedy: remedy))
-            }
-            for alarm in status.alarms { add("alarm \(alarm.kind.rawValue)", alarm.message) }
-            if status.isShortOfSpace { add("the disk is nearly full", "free disk space") }
-            if status.isControllerUnreachable {
-                add("it cannot reach the controller", "check the network and its --controllers")
-            }
-            if status.clockAhead.magnitude >= 1_000 {
-                add("its clock has jumped by \(status.clockAhead / 1_000) s", "correct the system time")
-            }
-        }
-        return problems
-    }
-
-    /// Risks that do not affect service yet.
-    package var warnings: [Problem] {
-        var warnings = members.compactMap { member in
-            member.status?.certificateWarning.map {
-                Problem("\(member.address) (\(name))", $0, remedy: "replace the file; the node reloads it within 1 s")
-            }
-        }
-        if leader?.status?.members.count(where: \.isVoter) == 1 {
-            warnings.append(
-                Problem(
-                    name, "it has only one voter, and tolerates no failure",
-                    remedy: "add two nodes with `flotilla group member add`"))
-        }
-        return warnings
+    package func unreadiness(of member: Member) -> Unreadiness? {
+        if let refusal = member.refusal { return .refusesConnection(reason: refusal) }
+        guard let status = member.status else { return .unreachable }
+        if let text = status.participationProblem { return .notParticipating(reason: text) }
+        guard let leader = leader?.status else { return .noLeader }
+        if leader.members.contains(where: { $0.id == status.id && $0.isInactive }) { return .cutOffFromLeader }
+        return status.lastApplied < requiredIndex ? .behind(entries: requiredIndex - status.lastApplied) : nil
     }
 
     /// Why a member must keep running; `nil` if it is safe to stop. The others must be a quorum of ready voters with free

@@ -71,7 +71,7 @@ package struct Fence: Sendable, Equatable {
         case .givenUp?:
             """
             this node is fenced and serves nothing, because group \(gid) was given up; stop it, and bootstrap the group \
-            on empty directories if that is not done yet (`flotilla snapshot save` can still read the old keys)
+            on empty directories if that is not done yet (`flotilla snapshot dump DIR` can still read the old keys)
             """
         case .removed?:
             "this node is fenced and serves nothing, because group \(gid) continues with other members; stop it"

@@ -14,6 +14,8 @@ package struct HostOverview: Sendable, Equatable, Codable {
         package let redisAddress: String?
         package let httpAddress: String?
         package let replicas: [Replica]
+        /// The paths of replica directories that only the operator deletes. Absent if there are none.
+        package let setAside: [String]?
     }
 
     package struct Replica: Sendable, Equatable, Codable {
@@ -44,4 +46,18 @@ package struct HostOverview: Sendable, Equatable, Codable {
     package let paused: Bool
     /// Every shard has a group, and every group has a leader and as many replicas as the hosts allow.
     package let ready: Bool
+}
+
+package struct HostListing: Codable, Sendable, Equatable {
+    package static let absence: String = "this cluster has no managed hosts; see --adopt in `flotilla init --help`"
+
+    package let registry: HostRegistry
+    package let overview: HostOverview
+
+    package init(registry: HostRegistry, overview: HostOverview) {
+        (self.registry, self.overview) = (registry, overview)
+    }
+
+    /// A wiped host has the address of its predecessor, which is listed before it.
+    package func host(at address: String) -> HostOverview.Host? { overview.hosts.last { $0.address == address } }
 }

@@ -55,6 +55,20 @@ package struct HostRegistry: Sendable, Equatable, Codable {
         groups.flatMap { $0.replicas.filter { $0.host == host } }
     }
 
+    /// Whether a host that follows `other` should follow this registry instead.
+    ///
+    /// A force-recovered controller may have a lower revision than the members that it has excluded.
+    package func supersedes(_ other: HostRegistry) -> Bool {
+        guard id == other.id else { return false }
+        let isLater = hasExcludedController(of: other)
+        return isLater == other.hasExcludedController(of: self) ? revision > other.revision : isLater
+    }
+
+    private func hasExcludedController(of other: HostRegistry) -> Bool {
+        guard let own = self[group: .controller], let members = other[group: .controller]?.members else { return false }
+        return members.contains { $0.id < own.nextReplicaID && own[replica: $0.id] == nil }
+    }
+
     /// Assigns a new replica of the group to the host, and creates the group if necessary.
     ///
     /// - Returns: `nil` if the host is unknown or has no free port.

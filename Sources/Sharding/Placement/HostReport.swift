@@ -37,6 +37,8 @@ package struct HostReport: Sendable, Equatable, Codable {
     package var httpAddress: String = ""
     /// By name: every assigned replica, and every directory that still exists.
     package var replicas: [String: Replica] = [:]
+    /// The directory that holds them; `nil` from release 0.3.0.
+    package var replicasPath: String?
     /// The registry that `init` made, until the controller has stored it.
     package var seed: HostRegistry?
 

@@ -61,5 +61,13 @@ package struct ManagedReplica: Sendable, Equatable, Codable {
     }
 
     /// The name of its directory.
-    package var name: String { gid == .controller ? "controller-\(id)" : "group-\(gid)-\(id)" }
+    package var name: String { "\(Self.namePrefix(gid))\(id)" }
+
+    static func namePrefix(_ gid: GroupID) -> String { gid == .controller ? "controller-" : "group-\(gid)-" }
+
+    package static func isName(_ name: String) -> Bool {
+        let parts = name.split(separator: "-")
+        return parts.first == (parts.count == 2 ? "controller" : "group") && parts.count > 1
+            && parts.dropFirst().allSatisfy { UInt64($0) != nil }
+    }
 }

@@ -30,6 +30,7 @@ package struct SpaceLedger: Sendable {
     private static let marksMax: Int = 256
     private static let reportLifetime: Milliseconds = 5_000
     private static let stallTime: Milliseconds = 10_000
+    private static let refusalLifetime: Milliseconds = 60_000
     /// Deletes that exceed the budget are admitted while less than this is in flight.
     private static let deleteBytesMax: Int = 4 << 20
     /// A larger delete must fit the budget, because it could use up the recovery space.
@@ -42,6 +43,7 @@ package struct SpaceLedger: Sendable {
     private var marks: [Mark] = []
     private var reserved: Int = 0
     private var reservedMax: Int = .max
+    private var refusal: (size: WriteSize, time: Milliseconds)?
     /// The total of all reservations that have ended.
     package private(set) var released: Int = 0
     package private(set) var level: SpaceReport.Level = .normal
@@ -128,6 +130,15 @@ package struct SpaceLedger: Sendable {
     package func fitsAlone(_ size: WriteSize) -> Bool {
         size.bytes <= budgetBytes && size.rowBytes <= allowance?.rowBytesMax ?? .max
     }
+
+    package mutating func noteRefusal(of size: WriteSize) { refusal = (size, measuredAt) }
+
+    /// No new data is admitted, or a write that was refused within the last minute would still not fit.
+    package var refusesWrites: Bool {
+        level != .normal || refusal.map { measuredAt < $0.time + Self.refusalLifetime && !fitsAlone($0.size) } == true
+    }
+
+    private var measuredAt: Milliseconds { replicas[id]?.receivedAt ?? 0 }
 
     package mutating func reserve(_ bytes: Int) { reserved += bytes }
     /// The write has been applied, or has failed.

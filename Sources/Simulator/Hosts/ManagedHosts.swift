@@ -1,3 +1,4 @@
+internal import FlotillaHealth
 internal import FlotillaPlacement
 internal import RaftLog
 
@@ -46,6 +47,12 @@ final class ManagedHosts {
     var backupFiles: [UInt64: Bool] = [:]
     /// The groups in which `markPeerUnverified` has marked a replica.
     var markedGroups: Set<GroupID> = []
+    /// Nodes whose disks were replaced by older copies, and those of them that have noticed it.
+    var restored: Set<Int> = []
+    var outdated: Set<Int> = []
+    /// The orchestrator waits until then.
+    var restoringUntil: UInt64 = 0
+    var health: ClusterHealth?
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.
     var memberships: [GroupID: (entries: Int, membership: Membership)] = [:]

@@ -43,6 +43,7 @@ extension World {
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")
         }
+        try checkHealthRecovers()
         if options.wipesReadyHosts { try checkHostsAreReady() }
         let running = Set(managed.machines.filter { !$0.isDestroyed }.map(\.report.id))
         let hosts = managed.registry.hosts.filter { $0.state == .active && running.contains($0.id) }

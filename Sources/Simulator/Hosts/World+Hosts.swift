@@ -102,6 +102,7 @@ extension World {
         }
         // Faults are far more frequent here, so the restart backoff runs faster.
         let time = 10 * now
+        if managed.outdated.contains(node) { supervision.failed("it is outdated", isPermanent: true, now: time) }
         if supervision.isRunning, !nodes[node].isUp { supervision.failed("it crashed", now: time) }
         var step = supervision.next(
             replica.state, hasDirectory: managed.directories[node] == nodes[node].incarnation,

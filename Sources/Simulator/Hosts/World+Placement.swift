@@ -73,6 +73,7 @@ extension World {
             note(node, "\(activity.subject): \(activity.text)")
         }
         managed.activities = plan.activities
+        try checkHealth(stored, map, statuses, on: node)
         try checkSpace(for: plan.registry, after: stored, statuses, on: node)
         for action in plan.actions {
             try checkStalledRemoval(action, statuses)

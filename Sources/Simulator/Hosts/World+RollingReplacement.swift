@@ -13,10 +13,12 @@ extension World {
         guard now < options.faultyTime + options.healingTime / 3 else { return }
         queue.schedule(.hosts { try $0.replaceNextHost() }, at: now + Self.probeInterval)
         let machines = managed.machines.filter { !$0.isDestroyed }
-        guard maps.last?.groups.isEmpty == false, expectedGroups.allSatisfy({ leader(of: $0) != nil }),
+        guard now >= managed.restoringUntil, maps.last?.groups.isEmpty == false,
+            expectedGroups.allSatisfy({ leader(of: $0) != nil }),
             machines.allSatisfy({ isReady($0) }), let machine = machines.randomElement(using: &random)
         else { return }
         try checkAllVotersExist()
+        if isCalm, managed.restored.isEmpty, chance(50) { return restoreOlderDisk(of: machine) }
         guard chance(70) else { return try cutPower(of: machine, for: delay(1_500)) }
         try destroy(machine)
         report.hostsLost += 1

@@ -65,6 +65,11 @@ final class SimulatedDisk {
         engine = try place.kind.open(place.path)
     }
 
+    /// `nil` on a real engine.
+    func copy() -> MemoryEngine? { memory?.copyOfDisk() }
+
+    func restore(_ copy: MemoryEngine) { (memory, engine) = (copy, copy) }
+
     /// Batches that a power cut would take away.
     var unsynced: Int { memory?.unsyncedCount ?? 0 }
 

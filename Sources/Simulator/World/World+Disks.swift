@@ -47,6 +47,8 @@ extension World {
 
     /// Something on the disk can't be read, which logs tell.
     mutating func noticeDamage(_ node: Int, _ error: EngineError) throws {
+        // A host with an outdated registry restarts a damaged replica that its group has replaced.
+        if case .corruption = error, isRetired(node), nodes[node].disk.isDamaged { return }
         guard case .corruption = error, let ailing = groups[nodes[node].group].ailing, ailing.node == node,
             !ailing.isLost
         else { try violate("\(nodes[node].name) can't go on with what is committed: \(error)") }

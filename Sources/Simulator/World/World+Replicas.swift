@@ -24,6 +24,7 @@ extension World {
         let refusals = try shell.round(now: now, wall: wall(node), tickInterval: knobs.tickInterval) { effects in
             try carryOut(effects, shell, node)
         }
+        if shell.driver.core.hasLostEntries { return try stopOutdatedCopy(node) }
         report.heldProposals += max(0, shell.held.count - held)
         // The group's own come in beside what clients have waiting.
         for case .proposal(let token?, .success) in shell.verdicts {

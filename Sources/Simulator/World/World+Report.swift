@@ -66,6 +66,7 @@ extension World {
         public var rollbacks: Int = 0
         public var finalizedUnderFaults: Int = 0
         public var hostsLost: Int = 0
+        package var outdatedCopies: Int = 0
         public var zonesLost: Int = 0
         /// Hosts whose disk became full for the rest of the run.
         public var hostsFilled: Int = 0
@@ -124,6 +125,7 @@ extension World {
             rollbacks += other.rollbacks
             finalizedUnderFaults += other.finalizedUnderFaults
             hostsLost += other.hostsLost
+            outdatedCopies += other.outdatedCopies
             zonesLost += other.zonesLost
             hostsFilled += other.hostsFilled
             stalledVotersRemoved += other.stalledVotersRemoved

@@ -3,6 +3,7 @@ import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaDashboard
 import FlotillaHTTPService
+import FlotillaHost
 import FlotillaServer
 import FlotillaTLS
 internal import Glibc
@@ -90,7 +91,7 @@ struct DashboardActions: ParsableArguments {
 func startDashboard(_ options: DashboardOptions, logLevel: Logger.Level) async throws -> DashboardServer {
     let logger: Logger = ServerLog.logger(logLevel)
     var options = options
-    options.listHosts = HostsReport.fetch
+    options.listHosts = { try await $0.hosts() }
     do { return try await DashboardServer(options, version: ServerVersion.current, log: logger) } catch {
         ServerLog.report("\(error)")
         throw Exit.unavailable

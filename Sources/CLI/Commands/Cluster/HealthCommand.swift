@@ -2,9 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
-import FlotillaHost
+import FlotillaHealth
 import FlotillaPlacement
-import FlotillaServer
 import FlotillaSharding
 internal import Keyspace
 
@@ -28,8 +27,8 @@ struct HealthCommand: AsyncParsableCommand {
 
         let healthy: Bool
         let groups: [Group]
-        let problems: [GroupHealth.Problem]
-        let warnings: [GroupHealth.Problem]
+        let problems: [HealthProblem]
+        let warnings: [HealthProblem]
         var canStop: Bool?
         var reason: String?
     }
@@ -42,35 +41,16 @@ struct HealthCommand: AsyncParsableCommand {
     func validate() throws { if let canStop { try requireAddress(canStop, "--can-stop") } }
 
     func run() async throws {
-        var map: ShardMap?
-        var problems: [GroupHealth.Problem] = []
-        var hosts: HostHealth?
-        do throws(ClientError) {
-            let controller = cluster.makeController()
-            let current = try await controller.query().map
-            hosts = try await controller.hosts().map(HostHealth.init)
-            map = current
-        } catch {
-            guard error.code == .unavailable else { throw error }
-            problems.append(
-                .init(
-                    "cluster", "the groups were not checked: \(error.message)",
-                    remedy: "restore the controller, or correct --endpoints"))
-        }
-        if let unassigned = map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {
-            let remedy = hosts == nil ? "run `flotilla controller join`" : HostHealth.waitRemedy
-            problems.append(.init("cluster", "\(unassigned) shards have no group", remedy: remedy))
-        }
-        let groups: [GroupHealth] = try await survey(map)
-        problems += hosts?.problems(of: groups) ?? groups.flatMap(\.problems)
-        if map == nil, await hasHostEndpoint() { problems = problems.map(HostHealth.withOutageRemedy) }
-        var report: Report = Report(
-            healthy: problems.isEmpty,
+        let health = try await HealthSurvey(cluster: cluster).run()
+        let (groups, map, hosts) = (health.groups, health.observation.map, health.observation.hosts)
+        var report = Report(
+            healthy: health.isHealthy,
             groups: groups.map {
                 .init(
                     groupId: $0.gid, leader: $0.leader?.address, nodes: $0.members.count, ready: $0.readyMembers.count)
             },
-            problems: problems, warnings: hosts?.warnings(of: groups) ?? groups.flatMap(\.warnings))
+            problems: health.problems.filter { $0.severity != .warning },
+            warnings: health.problems.filter { $0.severity == .warning })
         if let canStop {
             report.reason =
                 map == nil ? "the controller is unavailable" : try await refusalToStop(canStop, groups, hosts)
@@ -81,45 +61,8 @@ struct HealthCommand: AsyncParsableCommand {
         guard report.canStop ?? report.healthy else { throw map == nil ? Exit.unavailable : Exit.failed }
     }
 
-    private func hasHostEndpoint() async -> Bool {
-        let client = StatusClient(timeout: .milliseconds(500), security: cluster.security)
-        return await cluster.addresses.concurrentMap { (try? await client.node($0))?.engine }.contains(
-            NodeStatus.gatewayEngine)
-    }
-
-    private func survey(_ map: ShardMap?) async throws -> [GroupHealth] {
-        var addresses: [GroupID: [String]] = map?.groups.mapValues { $0.addresses } ?? [:]
-        addresses[.controller] = cluster.addresses
-        let tasks: [Task<GroupHealth, any Error>] = addresses.sorted { $0.key < $1.key }.map { gid, listed in
-            Task { try await survey(gid, at: listed, clusterID: map?.clusterID) }
-        }
-        var groups: [GroupHealth] = []
-        for task in tasks { groups.append(try await task.value) }
-        return groups
-    }
-
-    private func survey(_ gid: GroupID, at addresses: [String], clusterID: [UInt8]?) async throws -> GroupHealth {
-        let nodes: [AskedNode] =
-            if let clusterID { await ClusterSurvey.members(of: gid, at: addresses, clusterID: clusterID, cluster) } else
-            { await cluster.resolvedStatuses(addresses) }
-        if nodes.allSatisfy({ $0.status == nil }) { try nodes.throwRefusal() }
-        let first: GroupHealth = GroupHealth(
-            gid: gid, members: nodes.map { .init(address: $0.address, status: $0.status, refusal: $0.refusal) })
-        let responding: [String] = nodes.filter { $0.status != nil }.map { $0.address }
-        guard first.readyMembers.count < responding.count else { return first }
-        // Give the followers time to reach the commit index of the first sample.
-        try await Task.sleep(for: .seconds(1))
-        let later: [AskedNode] = await cluster.nodeStatuses(responding, gid: gid)
-        return GroupHealth(
-            gid: gid,
-            members: nodes.map { node in
-                .init(
-                    address: node.address, status: later.first { $0.address == node.address }?.status,
-                    refusal: node.refusal)
-            }, earlier: first)
-    }
-
-    private func refusalToStop(_ address: String, _ groups: [GroupHealth], _ hosts: HostHealth?) async throws -> String?
+    private func refusalToStop(_ address: String, _ groups: [GroupHealth], _ hosts: HostListing?) async throws
+        -> String?
     {
         if let host = hosts?.host(at: address) { return await refusalToStop(host, groups) }
         if let group = groups.first(where: { $0.members.contains { $0.address == address } }) {
@@ -127,8 +70,7 @@ struct HealthCommand: AsyncParsableCommand {
         }
         // The cluster may know it under another name.
         let status = await cluster.nodeStatuses([address]).first?.status
-        if let status, status.clusterID == hosts?.listing.registry.clusterID, let host = hosts?.host(at: status.address)
-        {
+        if let status, status.clusterID == hosts?.registry.clusterID, let host = hosts?.host(at: status.address) {
             return await refusalToStop(host, groups)
         }
         if let status,
@@ -181,12 +123,7 @@ struct HealthCommand: AsyncParsableCommand {
                         "\($0.ready)/\($0.nodes)",
                     ]
                 }) + "\n"
-        for problem in report.problems {
-            text += "\(problem.subject): \(problem.problem)\n  remedy: \(problem.remedy)\n"
-        }
-        for warning in report.warnings {
-            text += "warning: \(warning.subject): \(warning.problem)\n  remedy: \(warning.remedy)\n"
-        }
+        text += (report.problems + report.warnings).map(\.text).joined()
         text += report.healthy ? "healthy\n" : "degraded\n"
         if let canStop {
             text += report.reason.map { "do not stop \(canStop): \($0)\n" } ?? "\(canStop) can be stopped\n"

@@ -3,14 +3,17 @@ import Client
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "host", abstract: "List, drain and remove hosts, and pause automatic placement.",
-        subcommands: [List.self, Drain.self, Remove.self, Pause.self, Resume.self, ConvertReplica.self])
+        commandName: "host", abstract: "List, drain, remove and recover hosts, and pause automatic placement.",
+        subcommands: [
+            List.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self, ConvertReplica.self,
+        ])
 
     struct Target: ParsableArguments {
         @Argument(help: "The host's address, name or ID.") var host: String
@@ -33,15 +36,18 @@ struct HostCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
-            commandName: "list", abstract: "Print the hosts, their replicas, and the progress of placement.")
+            commandName: "list",
+            abstract: "Print the hosts, their replicas, the progress of placement, and all problems.")
 
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
-            guard let listing = try await cluster.makeController().hosts() else {
+            let health = try await HealthSurvey(cluster: cluster).run()
+            if let error = health.observation.controllerError { throw ClientError(.unavailable, error) }
+            guard let listing = health.observation.hosts else {
                 throw ClientError(.failedPrecondition, HostListing.absence)
             }
-            try listing.overview.write(as: cluster.format)
+            try listing.overview.write(as: cluster.format, problems: health.problems)
         }
     }
 

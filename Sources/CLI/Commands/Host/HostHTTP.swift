@@ -1,5 +1,6 @@
 import Client
 import FlotillaDashboard
+import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
@@ -22,13 +23,33 @@ struct HostHTTP: Sendable {
             listen: try options.validated(), controllers: [options.address], allowActions: actions.allowActions,
             hosts: actions.allowHost + [Address(options.address)?.host].compactMap { $0 })
         (dashboard.tls, dashboard.allowsAnonymous) = (options.tls, !options.requiresTLS || options.allowsAnonymous)
-        dashboard.listHosts = HostsReport.fetch
+        dashboard.listHosts = { try await $0.hosts() }
         let site = DashboardSite(dashboard, version: ServerVersion.current, log: log)
         let controller = ControllerClient(
             endpoints: [options.address], deadline: Self.controllerTimeout, security: options.clientSecurity)
         try await agent.gateway?.serveHTTP(
-            replicas: replicas, clusterMetrics: { await clusterMetrics(controller) }, refuse: DashboardSite.refusal,
+            replicas: replicas, clusterMetrics: { await clusterMetrics(controller) + Self.metrics(of: site.problems) },
+            refuse: DashboardSite.refusal,
             fallback: site.answer)
+        Task {
+            // A cluster that is still being created has no events worth keeping.
+            while await agent.registry?.groups.contains(where: { $0.gid != .controller && $0.isJoined }) != true {
+                try await Task.sleep(for: .seconds(1))
+            }
+            site.startPolling()
+        }
+    }
+
+    private static func metrics(of problems: [HealthProblem]?) -> String {
+        guard let problems else { return "" }
+        var page = MetricsText()
+        for kind in HealthProblem.Kind.allCases {
+            page.gauge(
+                "flotilla_health_problems", "The cluster's problems, as this host has last observed them.",
+                UInt64(problems.count { $0.kind == kind }),
+                [("kind", kind.rawValue), ("severity", kind.severity.rawValue)])
+        }
+        return page.text
     }
 
     private func replicas() async -> [String: String] {

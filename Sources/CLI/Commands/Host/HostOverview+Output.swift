@@ -1,11 +1,24 @@
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHealth
 import FlotillaPlacement
 import Keyspace
 
 extension HostOverview {
-    func write(as format: OutputFormat) throws {
-        guard format != .json else { return try writeJSON(self) }
+    private struct Report: Encodable {
+        let overview: HostOverview
+        let problems: [HealthProblem]?
+
+        func encode(to encoder: any Encoder) throws {
+            enum Key: CodingKey { case problems }
+            try overview.encode(to: encoder)
+            var container = encoder.container(keyedBy: Key.self)
+            try container.encodeIfPresent(problems, forKey: .problems)
+        }
+    }
+
+    func write(as format: OutputFormat, problems: [HealthProblem]? = nil) throws {
+        guard format != .json else { return try writeJSON(Report(overview: self, problems: problems)) }
         let rows = hosts.map { host in
             let engines = Set(host.replicas.compactMap(\.engine)).sorted().joined(separator: ",")
             let replicas = host.replicas.map(\.label).joined(separator: " ")
@@ -13,13 +26,12 @@ extension HostOverview {
                 $0.isEmpty ? "-" : $0
             }
         }
-        let problems = hosts.flatMap(\.replicas).compactMap { replica in
-            replica.problem.map { "\(replica.address): \($0)" }
-        }
-        let lines = problems + (activities.isEmpty ? ["placement is complete"] : activities.map(\.line))
+        // The activities include the waits.
+        let others = (problems ?? []).filter { $0.kind != .placementWaiting }.map(\.text).joined()
+        let lines = activities.isEmpty ? ["placement is complete"] : activities.map(\.line)
         let text =
             tableText(["HOST", "ID", "ZONE", "STATUS", "ENGINE", "REPLICAS (* leader)"], rows)
-            + "\n" + lines.joined(separator: "\n") + "\n"
+            + "\n" + lines.joined(separator: "\n") + "\n" + others
         try StandardOutput.write(TerminalText.escape(Array(text.utf8), keepsLines: true))
     }
 }

@@ -58,7 +58,7 @@ struct InitCommand: AsyncParsableCommand {
         if let location = request.from { note("verifying and restoring \(location)") }
         if enableAuth {
             note(
-                "authentication is enabled last; if init ends early, use `flotilla user add` and `flotilla auth enable`"
+                "authentication is enabled last; if init ends early, use `flotilla user add NAME` and `flotilla auth enable`"
             )
         }
         try await initialize()

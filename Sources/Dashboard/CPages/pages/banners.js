@@ -3,7 +3,7 @@
 
 import { attr, button, el, keyed, show, text } from "./dom.js";
 import { clock, nodeName, plural } from "./format.js";
-import { disagreements, severityMarks } from "./problems.js";
+import { severityMarks } from "./problems.js";
 import { address } from "./route.js";
 import { setAgo } from "./times.js";
 
@@ -31,7 +31,7 @@ export function banners(feed, drawError) {
         ? `No controller has answered yet: ${controller.error ?? "no answer"}.`
         : `The controller can't be reached since ${clock(controller.since)}: ${controller.error ?? "no answer"}. The shard map is the last one seen, config ${data.topology.configCluster.configNum}.` });
   }
-  const disputed = disagreements(data.topology).length;
+  const disputed = new Set(data.problems.filter(({ kind }) => kind === "replicasDisagree").map(({ groupId }) => groupId)).size;
   if (disputed > 0) {
     shown.push({ id: "disagreement", severity: "error", since: null, link: address("topology", { health: "ill" }),
       text: `Replicas disagree in ${plural(disputed, "group")}.` });

@@ -189,9 +189,9 @@ export class Feed {
 }
 
 function isDashboard(body) {
-  const { topology, metrics, shards, moves, events, status } = body ?? {};
+  const { topology, metrics, shards, moves, events, status, problems } = body ?? {};
   return Boolean(topology && Array.isArray(topology.shardGroups) && topology.configCluster
     && Array.isArray(topology.configCluster.nodes) && metrics && Array.isArray(metrics.operations)
     && Array.isArray(shards) && moves && Array.isArray(moves.live) && Array.isArray(moves.history)
-    && Array.isArray(events) && status && Array.isArray(status.missing));
+    && Array.isArray(events) && status && Array.isArray(status.missing) && Array.isArray(problems));
 }

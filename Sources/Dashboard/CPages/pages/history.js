@@ -9,6 +9,7 @@ export class Samples {
   times = [];
   series = {};
   intervalMs = 5000;
+  idleIntervalMs = 0;
   error = null;
   #loadedSeconds = 0;
   #loading = false;
@@ -60,7 +61,7 @@ export class Samples {
 
   // Longer without a sample, and there is none: a node that hangs makes an update two seconds late.
   get gapMs() {
-    return 2.5 * Math.max(1000, this.intervalMs) + 2000;
+    return 2.5 * Math.max(1000, this.intervalMs, this.idleIntervalMs) + 2000;
   }
 
   #dropFrom(at) {
@@ -88,6 +89,7 @@ export class Samples {
       this.series[name] = this.times.map((_, index) => column[index] ?? null);
     }
     this.intervalMs = body.intervalMs || this.intervalMs;
+    this.idleIntervalMs = body.idleIntervalMs ?? 0;
     const last = this.times.at(-1) ?? -Infinity;
     for (let index = 0; index < times.length; index += 1) {
       if (times[index] > last) {

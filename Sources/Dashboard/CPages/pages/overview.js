@@ -3,10 +3,9 @@
 import { attr, el, keyed, show, text } from "./dom.js";
 import { about, bytes, count, exact, ms, plural, rate } from "./format.js";
 import { Chart } from "./chart.js";
-import { allNodes, problems, severityMarks } from "./problems.js";
+import { severityMarks, style } from "./problems.js";
 import { asText, bytesOf } from "./bytestext.js";
 import { address, change } from "./route.js";
-import { setAgo } from "./times.js";
 import { Table } from "./table.js";
 
 const operations = ["get", "scan", "put", "append", "delete", "compareAndSet", "transact"];
@@ -28,7 +27,7 @@ export class Overview {
       new Chart({ title: "Healthy nodes", series: [{ name: "healthyNodes", label: "nodes" }], format: count }),
     ];
     this.allWell = el("p", { class: "well" }, el("span", { class: "mark ok", "aria-hidden": "true", text: severityMarks.ok }),
-      " Every group has a leader, and every node answers.");
+      " The cluster is healthy.");
     this.problemList = el("ul", { class: "problems" });
     this.moreProblems = el("p", { class: "muted" });
     this.tiles = el("dl", { class: "tiles" });
@@ -92,16 +91,19 @@ export class Overview {
   }
 
   #drawProblems(data) {
-    const found = problems(data);
+    const found = data.problems;
     const shown = found.slice(0, shownProblems);
-    show(this.allWell, found.length === 0);
-    keyed(this.problemList, shown, (problem) => problem.id, (problem) => el("li", { class: problem.severity },
-      el("span", { class: "mark", text: severityMarks[problem.severity], title: problem.severity }), el("span", { class: "hidden", text: `${problem.severity}: ` }),
-      el("a", { href: problem.link ?? "#overview" }), el("time", { class: "muted" })),
-    (node, problem) => {
-      text(node.children[2], problem.text);
-      show(node.children[3], Boolean(problem.since));
-      if (problem.since) setAgo(node.children[3], problem.since);
+    show(this.allWell, data.status.sequence > 0 && found.every((problem) => problem.severity === "warning"));
+    keyed(this.problemList, [...shown.entries()], ([index]) => index, () => el("li", {},
+      el("span", { class: "mark", "aria-hidden": "true" }), el("a"), el("div", { class: "muted" })),
+    (node, [, problem]) => {
+      const [mark, cause, remedy] = node.children;
+      const group = problem.groupId;
+      attr(node, "class", style(problem));
+      text(mark, severityMarks[style(problem)]);
+      text(cause, `${problem.severity}: ${problem.subject}: ${problem.problem}`);
+      attr(cause, "href", group === undefined ? null : address("topology", { group, open: group }));
+      text(remedy, `Remedy: ${problem.remedy}`);
     });
     show(this.moreProblems, found.length > shown.length);
     text(this.moreProblems, `and ${plural(found.length - shown.length, "more problem")}`);
@@ -110,7 +112,7 @@ export class Overview {
   #drawTiles({ metrics, topology, moves }) {
     const used = metrics.storageCapacity > 0 ? (metrics.storageCapacity - metrics.storageFree) / metrics.storageCapacity : null;
     const ill = metrics.totalNodes - metrics.healthyNodes;
-    const disputed = allNodes(topology).filter((node) => node.disagreement).length;
+    const disputed = [topology.configCluster, ...topology.shardGroups].flatMap((group) => group.nodes).filter((node) => node.disagreement).length;
     const link = address("topology", ill > 0 ? { health: "ill" } : {});
     const health = disputed > 0
       ? { name: "Inconsistent", value: count(disputed), more: "✕ replicas disagree", mark: "error-text", link }

@@ -3,7 +3,6 @@
 import { button, el, field, keyed, select, setOptions, show, text } from "./dom.js";
 import { get } from "./api.js";
 import { plural, runs } from "./format.js";
-import { capital } from "./problems.js";
 import { Table } from "./table.js";
 
 const pairsShown = 60;
@@ -69,7 +68,7 @@ export class PlanForm {
 
   #draw({ moves, before, after }, condition) {
     const sentence = moves.length === 0 ? "nothing would move." : `${plural(moves.length, "shard")} would move.`;
-    text(this.answer, condition ? condition + sentence : capital(sentence));
+    text(this.answer, condition ? condition + sentence : sentence.charAt(0).toUpperCase() + sentence.slice(1));
     const groups = [...new Set([...Object.keys(before), ...Object.keys(after)])].map(Number).sort((a, b) => a - b);
     this.table.update(groups.map((groupId) => ({ groupId, before: before[groupId] ?? 0, after: after[groupId] ?? 0 })));
     const pairs = new Map();

@@ -2,7 +2,7 @@
 
 import { attr, button, el, field, keyed, later, select, show, text } from "./dom.js";
 import { about, bytes, count, exact, plural, runs } from "./format.js";
-import { severityMarks } from "./problems.js";
+import { label, severityMarks, style } from "./problems.js";
 import { address, change } from "./route.js";
 import { GroupDetail } from "./group.js";
 
@@ -31,12 +31,12 @@ export class Topology {
   }
 
   update(data, params) {
-    const { topology } = data;
+    const { topology, problems } = data;
     if (document.activeElement !== this.search) this.search.value = params.q ?? "";
     this.health.value = params.health ?? "";
     const controller = { groupId: 0, nodes: topology.configCluster.nodes, leaderId: topology.configCluster.leaderId,
       totalStorage: topology.configCluster.totalStorage, configNum: topology.configCluster.configNum };
-    const every = [controller, ...topology.shardGroups].map((group) => ({ group, state: stateOf(group) }));
+    const every = [controller, ...topology.shardGroups].map((group) => ({ group, state: stateOf(group, problems) }));
     show(this.only, params.group !== undefined);
     text(this.only, params.group === "0" ? "Only the controller: show all" : `Only group ${params.group}: show all`);
     const words = (params.q ?? "").toLowerCase().split(/\s+/).filter(Boolean);
@@ -115,14 +115,9 @@ export class Topology {
   close() {}
 }
 
-function stateOf(group) {
-  if (group.groupId !== 0 && group.hasQuorum === false) return { severity: "error", text: "no quorum" };
-  if (group.leaderId === null) return { severity: "error", text: "no leader" };
-  if (group.nodes.some((node) => node.disagreement)) return { severity: "error", text: "replicas disagree" };
-  if (group.nodes.some((node) => node.shortOfSpace)) return { severity: "error", text: "short of space" };
-  const ill = group.nodes.filter((node) => !node.healthy).length;
-  if (ill > 0) return { severity: "warning", text: `${plural(ill, "node")} down` };
-  if (group.nodes.some((node) => node.condition)) return { severity: "warning", text: "condition" };
+function stateOf(group, problems) {
+  const worst = problems.find((problem) => problem.groupId === group.groupId && problem.severity !== "warning");
+  if (worst) return { severity: style(worst), text: label(worst) };
   if (group.leaving) return { severity: "warning", text: "leaving" };
   return { severity: "ok", text: "healthy" };
 }

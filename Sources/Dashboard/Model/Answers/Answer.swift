@@ -1,3 +1,4 @@
+package import FlotillaHealth
 public import Keyspace
 
 /// What the dashboard answers: the objects of docs/reference/dashboard-api.md, field by field. Whoever encodes them sorts the keys,
@@ -49,6 +50,7 @@ extension Answer {
         /// The newest 100.
         public var events: [Event]
         public var status: Status
+        package var problems: [HealthProblem]
     }
 
     public struct Status: Encodable, Sendable, Equatable {
@@ -114,5 +116,7 @@ extension Answer {
         /// Unix milliseconds, growing.
         public var times: [UInt64]
         public var series: [String: [Double?]]
+        /// The longest time between samples without a viewer; absent if it is `intervalMs`.
+        package var idleIntervalMs: UInt64?
     }
 }

@@ -1,3 +1,4 @@
+package import FlotillaPlacement
 public import Keyspace
 
 /// One look at the whole cluster: what the controller and every node answered at about one time.
@@ -15,6 +16,9 @@ public struct Observation: Sendable, Equatable {
     public var nodes: [NodeObservation]
     /// The stable addresses of managed hosts.
     package var gateways: [NodeObservation] = []
+    /// As in `HealthObservation`.
+    package var hosts: HostListing?
+    package var isManaged: Bool = false
 
     public init(at: UInt64, config: ConfigResult, nodes: [NodeObservation]) {
         self.at = at
@@ -38,6 +42,8 @@ public struct NodeObservation: Sendable, Equatable {
     /// Where it was asked: one node of a group is told from another by this.
     public var address: String
     public var result: Result
+    /// Why the TLS handshake or the authorization failed.
+    package var refusal: String?
 
     public init(gid: GroupID, id: UInt64, address: String, result: Result) {
         self.gid = gid

@@ -10,6 +10,9 @@ struct Disagreements: Sendable {
 
     private var findings: [ShardID: Finding] = [:]
 
+    /// The first shard of each group that has failed its content check.
+    var shardsByGroup: [GroupID: ShardID] { Dictionary(findings.map { ($1.gid, $0) }, uniquingKeysWith: min) }
+
     mutating func record(_ check: Answer.Content, in group: GroupState) {
         if check.verdict == .differ {
             findings[check.shardId] = Finding(gid: group.gid, repairs: Self.repairs(in: group))
@@ -39,7 +42,7 @@ struct Disagreements: Sendable {
         if let alarm = alarms.first(where: { $0.kind == .shardMismatch || $0.kind == .controllerMismatch }) {
             return alarm.message.clipped
         }
-        return findings.filter { $0.value.gid == group.gid }.keys.min().map {
+        return shardsByGroup[group.gid].map {
             "the replicas of shard \($0) differed in its last content check; "
                 + "run `flotilla group check --gid \(group.gid)`, then check the shard again"
         }

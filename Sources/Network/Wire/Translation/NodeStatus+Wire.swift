@@ -21,6 +21,7 @@ extension NodeStatus {
         (engine, version) = (wire.engine, wire.version)
         (isControllerUnreachable, balancesLeaders) = (wire.controllerUnreachable, wire.balancesLeaders)
         transferredBytes = wire.transferredBytes
+        refusesWrites = wire.refusesWrites
         certificateWarning = wire.certificateWarning.isEmpty ? nil : wire.certificateWarning
         if wire.hasVersions { versions = Versions(wire.versions) }
         alarms = wire.alarms.map { Alarm(Alarm.Kind(rawValue: $0.kind), $0.message) }
@@ -97,6 +98,7 @@ extension NodeStatus {
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
         wire.transferredBytes = transferredBytes
+        wire.refusesWrites = refusesWrites
         wire.certificateWarning = certificateWarning ?? ""
         if let versions { wire.versions = versions.wire }
         wire.alarms = alarms.map { alarm in

@@ -61,13 +61,6 @@ package enum ControllerRPC {
     static let report: HostsRPC<HostReport, ReportResponse> = HostsRPC("Report")
 }
 
-package struct HostListing: Codable, Sendable {
-    package static let absence: String = "this cluster has no managed hosts; see `flotilla init --adopt`"
-
-    package let registry: HostRegistry
-    package let overview: HostOverview
-}
-
 struct ReportResponse: Codable, Sendable {
     /// `nil` if the host has the current revision.
     var registry: HostRegistry?

@@ -27,6 +27,8 @@ extension PlanningRound {
             let isUnneeded = !map.groups.isEmpty && usableHosts.count < wanted && areHostsSettled
             guard hasTimedOut(group) || !failed.isEmpty || isUnneeded else { return false }
             failedHosts += failed.compactMap(\.host)
+            // A force-recovered controller may have missed the join, so the directories are set aside.
+            if failed.isEmpty { group.replicas = [] }
         } else if planner.unavailableSince[group.gid] != nil {
             // The directories of a group that was given up stay on their hosts.
             if hasTimedOut(group) { (group.replicas, group.adoptedAddresses) = ([], []) }
@@ -34,7 +36,7 @@ extension PlanningRound {
         }
         group.adoptedAddresses = []
         for replica in group.replicas { group[replica: replica.id]?.state = .deletable }
-        note(group.name, "deleting the empty group")
+        note(group.name, "removing the group")
         return true
     }
 
@@ -82,6 +84,7 @@ extension PlanningRound {
         for index in 0..<count {
             while map.groups[GroupID(registry.nextGroupID)] != nil
                 || registry[group: GroupID(registry.nextGroupID)] != nil
+                || usableHosts.contains(where: { !directoryIDs(of: GroupID(registry.nextGroupID), on: $0).isEmpty })
             {
                 plan.registry.nextGroupID += 1
             }

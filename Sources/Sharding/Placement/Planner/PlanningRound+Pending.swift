@@ -17,6 +17,7 @@ extension PlanningRound {
         }
         let stored = group
         adopt(&group, view)
+        setAsideExcludedReplicas(of: &group, view)
         for replica in group.replicas { group[replica: replica.id]?.state = nextState(of: replica, in: stored, view) }
         // A request may follow only from a state that the controller has stored.
         guard group == stored else {
@@ -38,7 +39,7 @@ extension PlanningRound {
             if let full = group.members.first(where: { $0.host.map(fullHosts.contains) == true }) {
                 return wait(group.name, "it has no leader; free disk space on \(place(of: full))")
             }
-            return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla group recover`")
+            return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla health`")
         }
         let text = "\(first.state == .initial ? "starting" : "restoring") on \(place(of: first))"
         guard let problem = report(of: first)?.problem else { return note(group.name, text) }
@@ -52,6 +53,13 @@ extension PlanningRound {
         group.replicas = view.members.map { [gid = group.gid] in
             ManagedReplica(gid: gid, id: $0.id, host: nil, address: $0.address, state: .member)
         }
+    }
+
+    /// Only an operator removes a replica in the state `member`, possibly by a forced recovery. The excluded replicas may
+    /// then have the only copies of some writes. Hosts stop a replica that is not in the registry, and keep its directory.
+    private func setAsideExcludedReplicas(of group: inout ManagedGroup, _ view: GroupView) {
+        guard group.members.contains(where: { view[$0.id] == nil }) else { return }
+        group.replicas.removeAll { view[$0.id] == nil }
     }
 
     private mutating func nextState(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView)
@@ -79,8 +87,6 @@ extension PlanningRound {
             wait(
                 group.name, "a new replica on \(host.address) failed: \(report(of: replica)?.problem ?? "no response")")
             return .abandoned
-        // The operator has removed it, or has recovered the group without it.
-        case .member: return member == nil ? .leaving : .member
         case .leaving:
             return member == nil && map.groups[group.gid]?.addresses.contains(replica.address) != true
                 ? .retired : .leaving
@@ -88,7 +94,7 @@ extension PlanningRound {
         case .retired:
             let isComplete = member == nil && view.healthy(group.members).count >= wanted
             return isComplete && report(of: replica) != nil ? .deletable : .retired
-        case .deletable: return .deletable
+        case .member, .deletable: return replica.state
         }
     }
 

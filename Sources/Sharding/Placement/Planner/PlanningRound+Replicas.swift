@@ -78,7 +78,7 @@ extension PlanningRound {
         let outlook =
             isMassOutage
             ? "healing is paused because \(outage.down) of \(outage.total) hosts are down; start them, or run "
-                + "`flotilla host remove` for those that are lost"
+                + "`flotilla host remove HOST` for those that are lost"
             : "it is replaced in \((replaceAfter - min(missing, replaceAfter) + 999) / 1_000) s"
         wait(group.name, "\(subject) does not respond; \(outlook)")
     }
@@ -100,7 +100,7 @@ extension PlanningRound {
         {
             return wait(
                 group.name,
-                "cannot \(goal) without more replicas in one zone; add a host to its zone, or run `flotilla host remove`"
+                "cannot \(goal) without more replicas in one zone; add a host to its zone, or run `flotilla host remove HOST`"
             )
         }
         guard mayRebuild || !group.isJoined || group.gid == .controller else {
@@ -160,6 +160,10 @@ extension PlanningRound {
     }
 
     private mutating func addReplica(to group: ManagedGroup, on target: ManagedHost, replacing old: ManagedReplica?) {
+        let present = directoryIDs(of: group.gid, on: target)
+        while registry[group: group.gid].map({ present.contains($0.nextReplicaID) }) == true {
+            plan.registry[group: group.gid]?.nextReplicaID += 1
+        }
         guard let replica = plan.registry.assign(group.gid, to: target.id, as: .joining) else {
             failedHosts.append(target.id)
             return wait(group.name, "\(target.address) has no free port for a replica; add a host")

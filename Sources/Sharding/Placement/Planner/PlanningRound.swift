@@ -106,6 +106,14 @@ struct PlanningRound {
         planner.report(of: replica.host, now: now)?.replicas[replica.name]
     }
 
+    /// A force-recovered controller may have forgotten these replicas. A new one must not take over their directories.
+    func directoryIDs(of gid: GroupID, on host: ManagedHost) -> [UInt64] {
+        let prefix = ManagedReplica.namePrefix(gid)
+        return (planner.contacts[host.id]?.report.replicas ?? [:]).keys.compactMap {
+            $0.hasPrefix(prefix) ? UInt64($0.dropFirst(prefix.count)) : nil
+        }
+    }
+
     /// The host is down, and was removed or has been restarted on an empty directory.
     func isGone(_ host: ManagedHost) -> Bool {
         isDown(host) && (host.state == .removed || usableHosts.contains { $0.address == host.address })

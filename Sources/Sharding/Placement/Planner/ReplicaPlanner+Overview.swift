@@ -31,6 +31,8 @@ extension ReplicaPlanner {
             case .active: .up
             }
         let report = contacts[host.id]?.report
+        let assigned = registry.replicas(on: host.id).map(\.name)
+        let setAside = (self.report(of: host.id, now: now)?.replicas ?? [:]).keys.filter { !assigned.contains($0) }
         return HostOverview.Host(
             id: host.id, address: host.address, zone: host.zone, status: status, redisAddress: report?.redisAddress,
             httpAddress: report?.httpAddress,
@@ -39,6 +41,7 @@ extension ReplicaPlanner {
                     groupId: $0.gid, id: $0.id, address: $0.address, state: $0.state,
                     leader: views[$0.gid]?.leader.id == $0.id, engine: report?.replicas[$0.name]?.engine,
                     problem: report?.replicas[$0.name]?.problem)
-            })
+            },
+            setAside: setAside.isEmpty ? nil : setAside.sorted().map { "\(report?.replicasPath ?? "replicas")/\($0)" })
     }
 }

@@ -1,10 +1,7 @@
-import Client
-import FlotillaDashboard
-import FlotillaHost
-import FlotillaPlacement
+internal import FlotillaPlacement
 
 /// The body of the dashboard's `/api/hosts`.
-struct HostsReport: Encodable, HostList {
+struct HostsReport: Encodable {
     struct Backup: Encodable {
         let summary: String
         let problem: String?
@@ -14,18 +11,13 @@ struct HostsReport: Encodable, HostList {
     let overview: HostOverview
     let backup: Backup?
 
-    var addresses: [String] { overview.hosts.filter { $0.status != .dead }.map(\.address) }
-
-    static func fetch(from controller: ControllerClient) async throws -> (any HostList)? {
-        try await controller.hosts().map {
-            HostsReport(overview: $0.overview, backup: $0.registry.backup.map(Backup.init))
-        }
+    init(_ listing: HostListing, now: UInt64) {
+        (overview, backup) = (listing.overview, listing.registry.backup.map { Backup($0, now: now) })
     }
 }
 
 extension HostsReport.Backup {
-    fileprivate init(_ schedule: BackupSchedule) {
-        let now = BackupSchedule.now
+    fileprivate init(_ schedule: BackupSchedule, now: UInt64) {
         let newest = schedule.backups.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
         summary = "\(interval). Verified backups: \(schedule.backups.count) of \(schedule.settings.keep)\(newest)."

@@ -1,0 +1,59 @@
+internal import FlotillaPlacement
+
+extension HostListing {
+    /// The problems of hosts, placement and backups.
+    func problems(now: UInt64) -> [HealthProblem] {
+        let remedy = overview.paused ? "run `flotilla host resume`" : ClusterHealth.placementRemedy
+        let waits = overview.activities.filter(\.waiting).map {
+            HealthProblem(.placementWaiting, $0.subject, $0.text, remedy: remedy)
+        }
+        return overview.hosts.flatMap(problems(of:)) + waits + [backupProblem(now: now)].compactMap(\.self)
+    }
+
+    private func problems(of host: HostOverview.Host) -> [HealthProblem] {
+        let subject = "host \(host.address)"
+        guard host.status == .down || host.status == .dead else {
+            return (host.setAside ?? []).map { Self.setAside($0, on: subject) }
+        }
+        // It has restarted on an empty directory, so only its replicas are missing.
+        guard self.host(at: host.address)?.id == host.id else { return [] }
+        let (text, removal) = ("it is \(host.status.rawValue)", "run `flotilla host remove \(host.id)`")
+        return [
+            host.replicas.isEmpty
+                ? HealthProblem(
+                    .emptyHostDown, subject, text + ", and has no replicas", remedy: "start it, or \(removal)")
+                : HealthProblem(
+                    .hostDown, subject, text, remedy: "start it; if it is lost, start another host and \(removal)")
+        ]
+    }
+
+    private static func setAside(_ path: String, on subject: String) -> HealthProblem {
+        let hasKeys = path.split(separator: "/").last?.hasPrefix("group") == true
+        let word = shellWord(path)
+        let reading =
+            hasKeys
+            ? "on that host, `flotilla group recover --db \(word) --force-new-membership` applies its log, and "
+                + "`flotilla snapshot dump \(word)` prints its keys; " : ""
+        return HealthProblem(
+            .directorySetAside, subject, "\(path) is set aside, and may have writes that the cluster lacks",
+            remedy: reading + "delete the directory when you no longer need it")
+    }
+
+    private func backupProblem(now: UInt64) -> HealthProblem? {
+        if registry.backup?.isPaused == true {
+            return HealthProblem(
+                .backupPaused, "backup", "the schedule is paused", remedy: "run `flotilla backup schedule resume`")
+        }
+        return registry.backup?.problem(now: now).map {
+            HealthProblem(
+                .backupFailing, "backup", $0,
+                remedy: "give every host free disk space and write access to the backup target, or choose another "
+                    + "target with `flotilla backup schedule --to DIR`")
+        }
+    }
+
+    private static func shellWord(_ path: String) -> String {
+        if path.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) { return path }
+        return "'" + path.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+    }
+}

@@ -1,0 +1,185 @@
+"""Every view of a cluster shows the same problems, and their remedies clear them."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+from checks import check
+from gateway_checks import PlainRedis, expect, get
+from harness import PROGRAM, own_mounts, require, wait_for
+from managed_cluster import ManagedCluster, one_host
+from readiness_checks import frozen, wait_ready
+
+
+def problems(cluster, kind=None):
+    report = json.loads(cluster.cli("health", "-w", "json", "--timeout", "2")[1])
+    return [each for each in report["problems"] + report["warnings"] if kind in (None, each["kind"])]
+
+
+def remedy(cluster, kind, **values):
+    """Waits for a problem. Returns the command in its remedy, with values for the placeholders."""
+    problem = wait_for(kind, lambda: problems(cluster, kind), 60, 0.5)[0]
+    words = shlex.split(re.search("`flotilla (.*?)`", problem["remedy"])[1])
+    return [values.get(word, word) for word in words]
+
+
+def wait_healthy(cluster):
+    wait_for("a healthy cluster", lambda: cluster.run("health"), 60, 0.5)
+
+
+def offline(*words):
+    done = subprocess.run([PROGRAM, *words], capture_output=True, text=True, timeout=60, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+def wait_same_list(cluster, host, kind):
+    def agree():
+        views = [problems(cluster), cluster.overview()["problems"],
+                 json.loads(get(host, "/api/dashboard")[1])["problems"]]
+        lists = [[(each["kind"], each["severity"], each["subject"]) for each in view] for view in views]
+        expect(lists[1:], [lists[0]] * 2)
+        gauges = re.findall(r'health_problems{kind="(\w+)",severity="(\w+)"} ([1-9]\d*)', get(host, "/metrics")[1])
+        expect({gauge[:2]: int(gauge[2]) for gauge in gauges}, Counter(each[:2] for each in lists[0]))
+        return kind in [each[0] for each in lists[0]]
+
+    wait_for(f"{kind} in every view", agree, 60, 1)
+
+
+@check(["rocksdb"], waits=True)
+def failing_backups_appear_in_every_view(engine):
+    with one_host(engine).up() as cluster:
+        target = Path(cluster.path, "file")
+        target.touch()
+        cluster.run("backup", "schedule", "--every", "1s", "--keep", "1", "--to", f"{target}/backups")
+        wait_same_list(cluster, cluster.host, "backupFailing")
+        cluster.run(*remedy(cluster, "backupFailing", DIR=f"{cluster.path}/backups"))
+        wait_for("a backup", lambda: re.search(r"(?m)^flotilla_backup_retained 1", get(cluster.host, "/metrics")[1]))
+        wait_healthy(cluster)
+
+
+@check(waits=True)
+def forced_recovery_keeps_the_writes_that_the_survivor_missed(engine):
+    with ManagedCluster(engine).up() as cluster:
+        survivor, *lost = cluster.hosts
+        cluster.run("kv", "put", "before", "1")
+        cluster.wait_replicas_agree(100)
+        survivor.stop()
+        cluster.put_many([(f"missed{number}", "1") for number in range(300)])
+        old = [host.replica(gid).directory for host in lost for gid in (0, 100)]
+        for host in lost:
+            host.crash()
+        survivor.start()
+        wait_for("the survivor", lambda: get(survivor, "/healthz")[0] == 200)
+        recover = remedy(cluster, "noLeader", DIR=survivor.directory, HOSTS=",".join(host.address for host in lost))
+        require("stop it first" in offline(*recover, "--force-new-membership")[1], "a running host was recovered")
+        survivor.stop()
+        expect(offline(*recover[:-1], "typo")[0], 64)
+        expect(offline(*recover[:-1], lost[0].address, "--force-new-membership")[1].count("has a quorum"), 2)
+        code, text = offline(*recover)
+        require(code == 1 and text.count("Possible effects") == 2 and "nothing was changed" in text, text)
+        expect([offline(*recover, "--force-new-membership")[0] for _ in range(2)], [0, 0])
+
+        survivor.start()
+        wait_for("the controller", cluster.overview)
+        wait_same_list(cluster, survivor, "emptyHostDown")
+        expect([each["problem"] for each in problems(cluster, "underReplicated")], ["it has 1 of 3 replicas"] * 2)
+        expect(cluster.cli("health")[0], 1)
+        for host in lost:
+            words = remedy(cluster, "underReplicated", **{"DIR": host.directory, "HOST:PORT": host.address})
+            host.arguments = lambda words=words: words
+        for host in lost:
+            host.start()
+        cluster.wait_placed(lambda hosts: all(len(host["replicas"]) == 2 for host in hosts.values()))
+        wait_healthy(cluster)
+        expect(cluster.contents(), {"before": "1"})
+
+        dumps = [offline(*shlex.split(command)) for each in problems(cluster, "directorySetAside")
+                 for command in re.findall("`flotilla (.*?)`", each["remedy"])]
+        expect([code for code, _ in dumps], [0] * 4)
+        expect(max(len(re.findall(r"missed\d", text)) for _, text in dumps), 300)
+        for directory in old:
+            shutil.rmtree(directory)
+        wait_for("no warning", lambda: not problems(cluster, "directorySetAside"), 30, 0.5)
+
+
+@check(waits=True)
+def follower_from_an_older_copy_is_rebuilt(engine):
+    with ManagedCluster(engine).up() as cluster:
+        # Keeps the leader, which alone knows the follower's progress.
+        cluster.run("host", "pause")
+        leaders = [cluster.leader(gid) for gid in (0, 100)]
+        host = next(each for each in cluster.hosts if each not in leaders)
+        replica = host.replica(100)
+        with frozen([host]):
+            subprocess.run(["cp", "-a", host.directory, host.directory + ".copy"], check=True)
+        keys = {f"key{number}": "1" for number in range(50)}
+        cluster.put_many(list(keys.items()))
+        cluster.wait_replicas_agree(100)
+        host.crash()
+        shutil.rmtree(host.directory)
+        os.rename(host.directory + ".copy", host.directory)
+        host.start()
+        wait_for("the detection", lambda: b"outdated copy" in cluster.cli("health")[1], 30, 0.5)
+        expect(get(host, "/readyz")[0], 503)
+
+        host.crash()
+        successor = next(each for each in cluster.hosts if each not in (host, leaders[1])).replica(100)
+        cluster.run("group", "transfer-leader", "--gid", "100", "--to", successor.address)
+        host.start()
+        problem = wait_for("the refusal", lambda: [each for each in problems(cluster) if "is a copy" in str(each)])[0]
+        cluster.run(*re.search("`flotilla (.*?)`", problem["remedy"])[1].split(), timeout=120)
+        wait_ready(host)
+        wait_healthy(cluster)
+        require(host.replica(100).number > replica.number, "the replica has kept its ID")
+        leaders[1].crash()
+        cluster.run("kv", "put", "key0", "1", "--timeout", "30")
+        expect(cluster.contents(), keys)
+
+
+@check(["rocksdb"], waits=True)
+def health_reports_a_write_refused_for_space(engine):
+    own_mounts()
+    with one_host(engine) as cluster:
+        host = cluster.host
+        os.mkdir(host.directory)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", host.directory], check=True)
+        try:
+            cluster.up()
+            client = PlainRedis(host.resp_port)
+
+            def is_refused():
+                with open(f"{host.directory}/filler", "ab") as filler:
+                    filler.write(bytes(12 << 20))
+                return "does not fit" in str(client("SET", "k", "x" * (8 << 20), "XX"))
+
+            wait_for("a refusal", is_refused, 60, 0.3)
+            require(problems(cluster, "writesRefused"), problems(cluster))
+            subprocess.run(["mount", "-o", "remount,size=2g", host.directory], check=True)
+            wait_for("a healthy cluster", lambda: cluster.run("health"), 20, 0.5)
+        finally:
+            host.crash()
+            subprocess.run(["umount", "--lazy", host.directory], check=False)
+
+
+@check(["mixed"], waits=True)
+def hosts_record_events_and_rates_without_a_viewer(engine):
+    with ManagedCluster(engine).up() as cluster:
+        leader = cluster.leader(100)
+        host = next(each for each in cluster.hosts if each is not leader)
+
+        def wait_unready(count):
+            gauge = f'kind="replicaUnready",severity="degraded"}} {count}'
+            wait_for(gauge, lambda: PlainRedis(host.resp_port)("GET", "k") or gauge in get(host, "/metrics")[1], 60, 1)
+
+        wait_unready(0)
+        leader.crash()
+        wait_unready(2)
+        kinds = {each["kind"] for each in json.loads(get(host, "/api/events")[1])["events"] if each["groupId"] == 100}
+        require({"leader", "node-lost"} <= kinds, kinds)
+        history = json.loads(get(host, "/api/history")[1])
+        require(len(history["times"]) >= 3 and any(history["series"]["operations.get"]), history)

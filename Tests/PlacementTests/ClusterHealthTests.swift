@@ -1,0 +1,89 @@
+import FlotillaHealth
+import FlotillaPlacement
+import FlotillaSharding
+import Keyspace
+import Testing
+
+extension ModelCluster {
+    mutating func observation() -> HealthObservation {
+        var observation = HealthObservation(now: now)
+        let overview = planner.overview(registry, map: map, activities: activities, now: now)
+        observation.hosts = HostListing(registry: registry, overview: overview)
+        for group in registry.groups {
+            let statuses = survey(group)
+            observation.members[group.gid] = members[group.gid]?.map { member in
+                GroupHealth.Member(address: member.address, status: statuses.first { $0.id == member.id })
+            }
+        }
+        return observation
+    }
+
+    mutating func health() -> ClusterHealth { ClusterHealth(observation(), earlier: ClusterHealth(observation())) }
+    mutating func problems() -> Set<HealthProblem.Kind> { Set(health().problems.map(\.kind)) }
+}
+
+@Suite struct ClusterHealthTests {
+    private var cluster = ModelCluster(hosts: 3)
+
+    @Test mutating func eachFaultOfAReplicaIsOneProblem() {
+        #expect(cluster.problems().isEmpty)
+        let faults: [(HealthProblem.Kind, UInt64, (inout NodeStatus) -> Void)] = [
+            (.replicaUnready, 2, { $0.lastApplied = 0 }), (.replicaUnready, 0, { $0.members[2].isInactive = true }),
+            (.diskFull, 2, { $0.isShortOfSpace = true }), (.writesRefused, 0, { $0.refusesWrites = true }),
+            (.replicasDisagree, 2, { $0.alarms = [.init(.damagedShard, "repair it")] }),
+            (.alarm, 2, { $0.alarms = [.init(.unverifiedSnapshot, "wait")] }), (.noLeader, 0, { $0.role = .follower }),
+            (.clockJump, 2, { $0.clockAhead = 5_000 }),
+            (.controllerUnreachable, 2, { $0.isControllerUnreachable = true }),
+            (.certificate, 2, { $0.certificateWarning = "it expires" }),
+            (.diskFilling, 2, { $0.storageCapacity = 1_000 }),
+        ]
+        for (kind, id, change) in faults {
+            cluster.adjust = { status, _ in if status.gid == 100, status.id == id { change(&status) } }
+            let health = cluster.health()
+            #expect(health.problems.map(\.kind) == [kind] && health.problems.first?.groupId == 100)
+            #expect(health.isHealthy == [.certificate, .diskFilling].contains(kind))
+        }
+    }
+
+    @Test mutating func lagAndUnservedShardsNeedTwoSamples() {
+        cluster.adjust = { status, _ in
+            if status.id == 2 { status.lastApplied = 0 }
+            status.shards = [ShardStatus(shard: 0, state: .serving), ShardStatus(shard: 1, state: .bePulling)]
+        }
+        var observation = cluster.observation()
+        observation.map = ShardMap(
+            number: 1, clusterID: [1], groups: cluster.map.groups,
+            shards: Array(repeating: .init(gid: 100, epoch: 1), count: 2))
+        let first = ClusterHealth(observation)
+        #expect(first.problems.isEmpty && first.needsSecondSample)
+        let second = ClusterHealth(observation, earlier: first).problems
+        #expect(second.map(\.kind) == [.shardsUnserved, .replicaUnready, .replicaUnready])
+        #expect(second.first?.problem == "no group serves shard 1")
+    }
+
+    @Test mutating func aWipedHostIsNotDown() {
+        cluster.down = ["h2"]
+        cluster.registry.isPaused = true
+        cluster.run(10)
+        #expect(cluster.problems() == [.hostDown, .replicaUnready, .placementWaiting])
+        cluster.add(address: "h2:5000")
+        cluster.run(1)
+        #expect(cluster.problems() == [.replicaUnready, .placementWaiting])
+    }
+
+    @Test mutating func anAdditionalLearnerIsNoProblem() throws {
+        cluster.catchesUp = false
+        cluster.adjust = { status, _ in if status.id == 3 { status.role = .learner } }
+        cluster.add()
+        try cluster.registry.apply(.drain(host: "h2"))
+        cluster.run(10)
+        #expect(cluster.members[100]?.count == 4)
+        #expect(cluster.problems().isEmpty)
+    }
+
+    @Test func oneReplicaByChoiceIsAWarning() {
+        var single = ModelCluster(hosts: 1, replicas: 1)
+        let health = single.health()
+        #expect(health.isHealthy && health.problems.map(\.kind) == [.singleVoter, .singleVoter])
+    }
+}

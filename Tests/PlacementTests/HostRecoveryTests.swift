@@ -1,0 +1,67 @@
+import FlotillaHealth
+import FlotillaPlacement
+import Keyspace
+import Testing
+
+@Suite struct HostRecoveryTests {
+    @Test func excludedReplicasAreSetAsideAndNeverReused() {
+        var cluster = ModelCluster(hosts: 3)
+        for host in ["h1", "h2"] {
+            // The recovered controller does not know the last one.
+            cluster.directories[host] = cluster.registry.replicas(on: host).map(\.name) + ["group-100-3"]
+        }
+        let old = Set(cluster.directories.values.joined())
+        var before = cluster.registry
+        before.revision += 100
+        cluster.down = ["h1", "h2"]
+        cluster.planner = ReplicaPlanner(now: cluster.now)
+        cluster.members = cluster.members.mapValues { [$0[0]] }
+        cluster.run(20)
+        #expect(cluster.problems() == [.underReplicated, .emptyHostDown, .placementWaiting])
+        #expect(cluster.registry.supersedes(before) && !before.supersedes(cluster.registry))
+        cluster.down = []
+        for _ in 0..<60 {
+            cluster.run(1)
+            #expect(old.isDisjoint(with: cluster.replicas.map(\.name)))
+        }
+        let health = cluster.health()
+        #expect(health.problems.map(\.kind) == Array(repeating: .directorySetAside, count: 6))
+        cluster.directories = [:]
+        cluster.run(1)
+        #expect(cluster.problems().isEmpty)
+    }
+
+    @Test func aGroupWhoseJoinMayBeForgottenIsNotDeleted() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.registry.assign(101, to: "h1", as: .member)
+        cluster.down = ["h1"]
+        for _ in 0..<70 {
+            cluster.run(1)
+            #expect(!cluster.replicas.contains { $0.state == .deletable })
+        }
+        #expect(cluster.registry[group: 101] == nil)
+    }
+
+    /// For every set of lost hosts, a group is recovered only where one voter survives.
+    @Test(arguments: [3, 5]) func noGroupIsSplit(replicas: Int) throws {
+        let registry = ModelCluster(hosts: 6, replicas: replicas).registry
+        for mask in 1..<63 {
+            let lost = (0..<6).filter { mask >> $0 & 1 == 1 }.map { "h\($0)" }
+            for group in registry.groups {
+                let voters = Dictionary(uniqueKeysWithValues: group.replicas.map { ($0.id, $0.address) })
+                let survivors = group.replicas.filter { !lost.contains($0.host ?? "") }
+                for replica in survivors {
+                    let recovery = try HostRecovery(on: replica.host ?? "", lost: lost, in: registry)
+                    let verdict = recovery.verdict(on: replica, memberships: [voters])
+                    #expect((verdict == .soleSurvivor) == (survivors.count == 1))
+                    #expect((verdict == .keepsQuorum) == (survivors.count > replicas / 2))
+                    #expect(!recovery.lostGroups.contains(group))
+                }
+            }
+        }
+    }
+
+    @Test(arguments: ["h0", "h9", ""]) func lostNamesAnotherHost(name: String) {
+        #expect(throws: KvError.self) { try HostRecovery(on: "h0", lost: [name], in: ModelCluster(hosts: 3).registry) }
+    }
+}
