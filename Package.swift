@@ -130,7 +130,7 @@ var targets: [Target] = [
     .testTarget(
         name: "EnginesTests",
         dependencies: [
-            "Engines", "EngineConformance", "FlotillaEngineFaults", "test-tool",
+            "FlotillaTestTraits", "Engines", "EngineConformance", "FlotillaEngineFaults", "test-tool",
             .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
         ],
         swiftSettings: tests),
@@ -181,7 +181,9 @@ var targets: [Target] = [
         swiftSettings: settings),
     .testTarget(
         name: "RESPTests",
-        dependencies: ["FlotillaAuth", "FlotillaDataModel", "Keyspace", "FlotillaRESP", "FlotillaRedisFuzz"],
+        dependencies: [
+            "FlotillaTestTraits", "FlotillaAuth", "FlotillaDataModel", "Keyspace", "FlotillaRESP", "FlotillaRedisFuzz",
+        ],
         swiftSettings: tests),
 
     // The shard map, the group machine, sessions and migration, all pure.
@@ -206,7 +208,8 @@ var targets: [Target] = [
     .testTarget(
         name: "ShardingTests",
         dependencies: [
-            "FlotillaAuth", "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaPipeline",
+            "FlotillaTestTraits", "FlotillaAuth", "FlotillaRESP", "FlotillaDataModel", "Keyspace", "Bytes",
+            "FlotillaPipeline",
             "FlotillaSharding", "RaftLog",
             "Engines",
             "FlotillaTelemetry",
@@ -224,7 +227,8 @@ var targets: [Target] = [
     .testTarget(
         name: "PipelineTests",
         dependencies: [
-            "Bytes", "Engines", "FlotillaAuth", "FlotillaClientCore", "FlotillaDataModel", "FlotillaPipeline",
+            "FlotillaTestTraits", "Bytes", "Engines", "FlotillaAuth", "FlotillaClientCore", "FlotillaDataModel",
+            "FlotillaPipeline",
             "FlotillaRESP", "FlotillaSharding", "FlotillaSimulator", "Keyspace", "RaftLog",
         ],
         swiftSettings: tests),
@@ -239,7 +243,7 @@ var targets: [Target] = [
     .testTarget(
         name: "DashboardModelTests",
         dependencies: [
-            "Keyspace", "FlotillaDashboardModel", "FlotillaHealth", "FlotillaSharding", "FlotillaTelemetry",
+            "Keyspace", "FlotillaDashboardModel", "FlotillaSharding", "FlotillaTelemetry",
         ],
         swiftSettings: tests),
 
@@ -258,7 +262,8 @@ var targets: [Target] = [
         path: "Sources/Simulator/flotilla-sim",
         swiftSettings: settings),
     .testTarget(
-        name: "SimulatorTests", dependencies: ["Keyspace", "RaftLog", "FlotillaSimulator"], swiftSettings: tests),
+        name: "SimulatorTests", dependencies: ["FlotillaTestTraits", "Keyspace", "RaftLog", "FlotillaSimulator"],
+        swiftSettings: tests),
 
     // Offline tools: stopped directories, snapshots, backups.
     .target(
@@ -290,7 +295,8 @@ var targets: [Target] = [
     .testTarget(
         name: "InspectTests",
         dependencies: [
-            "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect", "FlotillaInspectFixtures", "test-tool",
+            "FlotillaTestTraits", "FlotillaDataModel", "Keyspace", "Bytes", "FlotillaInspect",
+            "FlotillaInspectFixtures", "test-tool",
             "FlotillaEngineFaults", "FlotillaInspectCommands",
             "Engines",
             "RaftLog", "FlotillaSharding",
@@ -315,6 +321,7 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
+    .target(name: "FlotillaTestTraits", path: "Tests/TestTraits", swiftSettings: settings),
     // The child processes of the tests, and the long runs of scripts/check.
     .executableTarget(
         name: "test-tool",
@@ -433,7 +440,9 @@ if !coreOnly {
             path: "Sources/Scripting", exclude: ["CLua"], swiftSettings: settings),
         .testTarget(
             name: "ScriptingTests",
-            dependencies: ["FlotillaAuth", "FlotillaDataModel", "FlotillaRESP", "FlotillaScripting"],
+            dependencies: [
+                "FlotillaTestTraits", "FlotillaAuth", "FlotillaDataModel", "FlotillaRESP", "FlotillaScripting",
+            ],
             swiftSettings: tests),
         .target(
             name: "FlotillaServer",
@@ -460,7 +469,8 @@ if !coreOnly {
         .testTarget(
             name: "ServerTests",
             dependencies: [
-                logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission", "Keyspace", "Bytes",
+                "FlotillaTestTraits", logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission",
+                "Keyspace", "Bytes",
                 "Client", "FlotillaPipeline", "FlotillaServer",
                 "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
@@ -537,9 +547,6 @@ if !coreOnly {
             swiftSettings: tests),
     ]
 }
-
-targets.append(.target(name: "TestTraits", path: "Tests/TestTraits", swiftSettings: settings))
-for target in targets where target.isTest { target.dependencies.append("TestTraits") }
 
 // Set by scripts/test --unit. SwiftPM links all test targets into one program, so a filter alone builds them all.
 if let only = Context.environment["FLOTILLA_TEST_TARGET"] { targets.removeAll { $0.isTest && $0.name != only } }

@@ -25,7 +25,7 @@ package struct ClusterHealth: Sendable {
         idleShards = observation.map.map { [groups] in Self.idleShards(of: $0, in: groups) } ?? []
         var found = clusterProblems(unserved: idleShards.intersection(earlier?.idleShards ?? []))
         found += observation.hosts?.problems(now: observation.now) ?? []
-        for group in groups {
+        for group in groups where !observation.awaitsInit {
             found += GroupDiagnosis(group: group, observation: observation, judgesLag: earlier != nil).problems
         }
         problems = HealthProblem.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
@@ -53,7 +53,11 @@ package struct ClusterHealth: Sendable {
         }
         if let error = observation.controllerError {
             let effect = observation.map == nil ? "the groups were not checked" : "the controller is unavailable"
-            add(.controllerUnavailable, "\(effect): \(error)", "restore the controller, or correct its address")
+            let remedy =
+                observation.awaitsInit
+                ? "for a new cluster, run `flotilla init`; otherwise start the hosts in --join"
+                : "restore the controller, or correct its address"
+            add(.controllerUnavailable, "\(effect): \(error)", remedy)
         }
         if let unassigned = observation.map?.shards.count(where: { $0.gid == .none }), unassigned > 0 {
             add(

@@ -50,12 +50,14 @@ struct GroupDiagnosis {
                 "delete keys, or free disk space" + fullestDisk)
         }
         // The observer may not know a new voter yet.
-        let voters = leader.members.count { voter in
+        let voters = leader.members.filter { voter in
             voter.isVoter && (!voter.isInactive || group.members.contains { $0.address == voter.address })
         }
-        if managed != nil, let overview = observation.hosts?.overview, voters < overview.settings.replicas {
+        // Two voters on one host fail together.
+        let copies = Set(voters.map { host(of: $0.address)?.address ?? $0.address }).count
+        if managed != nil, let overview = observation.hosts?.overview, copies < overview.settings.replicas {
             add(
-                .underReplicated, "it has \(voters) of \(overview.settings.replicas) replicas",
+                .underReplicated, "it has \(copies) of \(overview.settings.replicas) replicas",
                 Self.replicationRemedy(overview))
         } else if leader.members.count(where: \.isVoter) == 1 {
             add(
@@ -147,6 +149,9 @@ struct GroupDiagnosis {
             let rebuild = "`flotilla host resume --wait` waits until it is rebuilt"
             if observation.hosts?.host(at: host.address)?.id != host.id {
                 return ("it was lost with the directory of host \(host.address)", rebuild)
+            }
+            if host.status == .up, managed?[replica: managed?.restarting]?.address == address {
+                return ("it is restarting with a new engine or memory share", ClusterHealth.placementRemedy)
             }
             guard host.status == .up, let failure = host.replicas.first(where: { $0.address == address })?.problem
             else {

@@ -29,7 +29,7 @@ extension HostListing {
 
     private static func setAside(_ path: String, on subject: String) -> HealthProblem {
         let hasKeys = path.split(separator: "/").last?.hasPrefix("group") == true
-        let word = shellWord(path)
+        let word = path.shellWord
         let reading =
             hasKeys
             ? "on that host, `flotilla group recover --db \(word) --force-new-membership` applies its log, and "
@@ -51,9 +51,12 @@ extension HostListing {
                     + "target with `flotilla backup schedule --to DIR`")
         }
     }
+}
 
-    private static func shellWord(_ path: String) -> String {
-        if path.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) { return path }
-        return "'" + path.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+extension String {
+    /// Quoted if necessary, for a command in a remedy.
+    package var shellWord: String {
+        if allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) { return self }
+        return "'" + map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 }

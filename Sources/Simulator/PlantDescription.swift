@@ -144,7 +144,7 @@ extension Simulation.Plant: PlantedBug {
             PlantDescription(
                 "a heartbeat names the leader's commit, whatever the follower's log holds",
                 "Raft, Figure 2: AppendEntries, rule 5; etcd bcastHeartbeat",
-                ["for committed"])
+                ["for committed", "counts as acknowledged"])
         case .acknowledgesWholeLog:
             PlantDescription(
                 "a follower acknowledges its whole log instead of the entries received",

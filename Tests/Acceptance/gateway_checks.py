@@ -98,6 +98,8 @@ def gateway_serves_a_standalone_redis_and_reports_a_lost_host(engine):
         first.start()
         wait_for("the HTTP port", lambda: get(first, "/healthz")[0] == 200)
         require("flotilla init" in PlainRedis(first.resp_port)("HSET", "k", "f", 1), "no remedy before init")
+        report = cluster.cli("health", "--timeout", "1")[1]
+        require(b"for a new cluster" in report and b"recover" not in report, report)
         expect(get(first, "/readyz")[0], 503)
         first.crash()
         cluster.init()

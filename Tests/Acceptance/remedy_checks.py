@@ -101,6 +101,7 @@ def forced_recovery_keeps_the_writes_that_the_survivor_missed(engine):
         dumps = [offline(*shlex.split(command)) for each in problems(cluster, "directorySetAside")
                  for command in re.findall("`flotilla (.*?)`", each["remedy"])]
         expect([code for code, _ in dumps], [0] * 4)
+        require("Remove the directories" not in str(dumps), "the advice for hand-run nodes names a live replica")
         expect(max(len(re.findall(r"missed\d", text)) for _, text in dumps), 300)
         for directory in old:
             shutil.rmtree(directory)

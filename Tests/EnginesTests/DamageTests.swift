@@ -1,6 +1,6 @@
 import Engines
 import FlotillaEngineFaults
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 /// Files cut short and bits flipped: what was never written is never returned.

@@ -1,6 +1,6 @@
 import Engines
 import FlotillaEngineFaults
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 /// The space of dropped families is used again. The whole, 100 cycles of 64 MiB, is in scripts/check durability.

@@ -2,7 +2,7 @@
     import FlotillaEngineFaults
     import Engines
     import Foundation
-    import TestTraits
+    import FlotillaTestTraits
     import Testing
 
     /// A journal so small that its sweep goes round many times, against the engine in memory.

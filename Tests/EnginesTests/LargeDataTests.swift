@@ -1,7 +1,7 @@
 import Engines
 import FlotillaEngineFaults
+import FlotillaTestTraits
 import Foundation
-import TestTraits
 import Testing
 
 /// Bounds the bytes read and the rows visited, on small data with a small cache.

@@ -1,5 +1,5 @@
 import Engines
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 @Suite struct LongKeyTests {

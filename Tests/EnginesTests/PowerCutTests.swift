@@ -1,6 +1,6 @@
 import Engines
 import FlotillaEngineFaults
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 /// A power cut anywhere, with any part of what nobody synced on the disk: the directory opens, every synced batch is

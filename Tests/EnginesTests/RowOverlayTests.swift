@@ -1,6 +1,6 @@
 #if LMDB || SQLite
     import FlotillaEngineFaults
-    import TestTraits
+    import FlotillaTestTraits
     import Testing
 
     import Engines

@@ -1,5 +1,5 @@
 import FlotillaInspectFixtures
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 /// A sample of what scripts/check drills does at length: whatever the damage, `inspect` and `verify` come to an end.

@@ -2,9 +2,9 @@ import Engines
 import FlotillaEngineFaults
 import FlotillaInspect
 import FlotillaInspectFixtures
+import FlotillaTestTraits
 import Foundation
 import Keyspace
-import TestTraits
 import Testing
 
 /// What is found in a store, and that looking changes nothing.

@@ -2,8 +2,8 @@ import FlotillaDataModel
 import FlotillaPipeline
 import FlotillaRESP
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
-import TestTraits
 import Testing
 
 @Suite struct RequestBudgetTests {

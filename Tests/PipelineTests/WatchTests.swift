@@ -1,7 +1,7 @@
 import FlotillaPipeline
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
-import TestTraits
 import Testing
 
 /// A watch on a `TestNode`. Like a stream, it asks for updates only after it has been woken.

@@ -81,6 +81,13 @@ extension ModelCluster {
         #expect(cluster.problems().isEmpty)
     }
 
+    @Test mutating func twoVotersOnOneHostAreOneCopy() throws {
+        let assigned = cluster.registry.assign(100, to: "h0", as: .member)
+        let twin = try #require(assigned)
+        cluster.members[100]?[2] = .init(id: twin.id, address: twin.address, isVoter: true)
+        #expect(cluster.problems() == [.underReplicated])
+    }
+
     @Test func oneReplicaByChoiceIsAWarning() {
         var single = ModelCluster(hosts: 1, replicas: 1)
         let health = single.health()

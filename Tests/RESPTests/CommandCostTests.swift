@@ -1,6 +1,6 @@
 import FlotillaDataModel
+import FlotillaTestTraits
 import Keyspace
-import TestTraits
 import Testing
 
 /// Counts the bytes that commands read.

@@ -1,8 +1,8 @@
 import FlotillaDataModel
 import FlotillaRESP
 import FlotillaRedisFuzz
+import FlotillaTestTraits
 import Foundation
-import TestTraits
 import Testing
 
 extension RESPValue {

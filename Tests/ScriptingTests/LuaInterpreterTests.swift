@@ -2,7 +2,7 @@ import FlotillaAuth
 import FlotillaDataModel
 import FlotillaRESP
 import FlotillaScripting
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 private let doubling = "local t = {} for i = 1, 60 do t = {t, t} end "

@@ -1,13 +1,13 @@
 import FlotillaAdmission
 import FlotillaPipeline
 import FlotillaServer
+import FlotillaTestTraits
 import FoundationEssentials
 import GRPCCore
 import Keyspace
 import NIOCore
 import NIOHPACK
 import NIOPosix
-import TestTraits
 import Testing
 import Wire
 

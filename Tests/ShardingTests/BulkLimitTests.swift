@@ -1,8 +1,8 @@
 import FlotillaDataModel
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// Long keys and bulk commands, before and after cluster version 4.

@@ -1,9 +1,9 @@
 import Bytes
 import Engines
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// Writes, and what makes a retried one execute once.

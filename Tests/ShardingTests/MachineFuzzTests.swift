@@ -1,10 +1,10 @@
 import Engines
 import FlotillaDataModel
 import FlotillaSharding
+import FlotillaTestTraits
 import Foundation
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// No committed command may make apply throw or trap, whatever it holds, and every engine makes the same of it: a

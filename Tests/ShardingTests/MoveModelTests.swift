@@ -1,7 +1,7 @@
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// Moves in a world where questions and answers are lost, leaders change at any step and both ends are restarted.

@@ -1,8 +1,8 @@
 import Engines
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// How a node comes to take part, and how it ends.

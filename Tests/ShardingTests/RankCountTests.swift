@@ -1,8 +1,8 @@
 import FlotillaDataModel
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// Rows in memory, and the cost of the last transaction.

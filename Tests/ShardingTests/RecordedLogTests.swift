@@ -1,9 +1,9 @@
 import Engines
 import FlotillaDataModel
 import FlotillaSharding
+import FlotillaTestTraits
 import Foundation
 import Keyspace
-import TestTraits
 import Testing
 
 /// A log entry keeps its meaning in every later release. A changed apply rule needs a new cluster version.

@@ -1,9 +1,9 @@
 import Engines
 import FlotillaDataModel
 import FlotillaSharding
+import FlotillaTestTraits
 import Keyspace
 import RaftLog
-import TestTraits
 import Testing
 
 /// Several steps in one entry, and keys that end.

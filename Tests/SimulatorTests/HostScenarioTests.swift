@@ -1,5 +1,5 @@
 import FlotillaSimulator
-import TestTraits
+import FlotillaTestTraits
 import Testing
 
 @Suite struct HostScenarioTests {

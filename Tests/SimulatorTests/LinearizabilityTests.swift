@@ -1,6 +1,6 @@
 import FlotillaSimulator
+import FlotillaTestTraits
 import Keyspace
-import TestTraits
 import Testing
 
 /// Histories that one key can have, and others that it can't.

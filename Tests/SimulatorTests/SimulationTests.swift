@@ -1,7 +1,7 @@
 import FlotillaSimulator
+import FlotillaTestTraits
 import RaftLog
 import Synchronization
-import TestTraits
 import Testing
 
 /// The simulator proves itself: one seed is one history, and bugs that are put back are found.

@@ -1,7 +1,7 @@
 import FlotillaSimulator
+import FlotillaTestTraits
 import Foundation
 import Synchronization
-import TestTraits
 import Testing
 
 /// A whole cluster: one seed is one history, the checks hold, and bugs above Raft that are put back are found.

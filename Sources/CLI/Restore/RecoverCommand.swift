@@ -128,6 +128,12 @@ package enum RecoveryText {
     }
 
     static func done(_ recovery: ForcedRecovery, _ note: RecoveryNote) -> [String] {
+        guard !fileExists("\(recovery.directory.path)/../../HOST") else {
+            return [
+                "\(recovery.directory.path) has applied its whole log. Unless it is set aside, its host runs it as the "
+                    + "only member of its group."
+            ]
+        }
         let member = recovery.group.rows.membership[recovery.group.id]
         // Of an interrupted recovery only the note still knows them.
         let others =

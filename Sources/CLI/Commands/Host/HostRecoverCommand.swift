@@ -2,6 +2,7 @@ import ArgumentParser
 import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHealth
 import FlotillaHost
 import FlotillaInspect
 import FlotillaPlacement
@@ -59,7 +60,8 @@ struct HostRecoverCommand: ParsableCommand {
             if !plan.otherHosts.isEmpty {
                 note(
                     "flotilla: first compare the reports of \(plan.otherHosts.joined(separator: ", ")); if one has a "
-                        + "more recent log of a group above, this host is outdated and must count as lost")
+                        + "more recent log of a group above and does not list this host's replica, move that "
+                        + "replica's directory away, because it was replaced")
             }
             note("flotilla: nothing was changed; to accept the loss, repeat with --force-new-membership")
             throw Exit.failed
@@ -80,7 +82,8 @@ struct HostRecoverCommand: ParsableCommand {
         let verdict = plan.verdict(on: replica, memberships: memberships)
         guard verdict != .keepsQuorum else {
             try StandardOutput.writeLine(
-                "\(path): its group has a quorum without the lost hosts; its log ends at \(recovery.group.last)")
+                "\(path): its group has a quorum without the lost hosts; its log ends at \(recovery.group.last), "
+                    + "with the voters \(Set(memberships.flatMap(\.values)).sorted().joined(separator: ", "))")
             return nil
         }
         if let refusal = recovery.refusal { throw EngineError.mismatch(refusal) }
@@ -88,7 +91,7 @@ struct HostRecoverCommand: ParsableCommand {
         if case .otherSurvivors(let others) = verdict {
             throw EngineError.mismatch(
                 "other voters survive at \(others.joined(separator: ", ")); only if this one has the most recent log, "
-                    + "run `flotilla group recover --db \(path) --force-new-membership`")
+                    + "run `flotilla group recover --db \(path.shellWord) --force-new-membership`")
         }
         try recovery.check(acceptsDamage: acceptDamage)
         return recovery
