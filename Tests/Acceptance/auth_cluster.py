@@ -76,7 +76,8 @@ class AuthClients:
     def add_user(self, name, *permissions, password=None):
         self.run("role", "add", f"{name}-role", *permissions)
         source = ["--new-password-file", "/dev/stdin"] if password else ["--no-password"]
-        self.run("user", "add", name, "--role", f"{name}-role", *source, stdin=f"\ufeff{password}\r\n".encode())
+        self.run("user", "add", name, "--role", f"{name}-role", *source, "--timeout", "60",
+                 stdin=f"\ufeff{password}\r\n".encode())
 
     def refuses(self, cause, *words, env=None):
         code, _, error = self.cli(*words, env=env)

@@ -217,6 +217,9 @@ def sentinel_recipes_survive_a_lost_host(engine):
     with SecureHosts(engine, 3).up() as cluster, ExitStack() as workers:
         cluster.add_user("app", "--read-write", "", password=PASSWORD)
         cluster.enable()
+        # A host hashes the password at the first login, which on a busy machine outlasts the recipe's timeout of 2 s.
+        for host in cluster.hosts:
+            expect(Redis(cluster, "anonymous", host)("AUTH", "app", PASSWORD), b"OK")
         os.environ.update(APP_PASSWORD=PASSWORD, LC_ALL="C.UTF-8")
         Path(cluster.path, "tasks.py").write_text(recipe(cluster, "python") + CELERY_TASK)
         Path(cluster.path, "jobs.rb").write_text(recipe(cluster, "ruby") + SIDEKIQ_JOB)
