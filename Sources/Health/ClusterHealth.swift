@@ -1,6 +1,6 @@
 internal import FlotillaPlacement
 package import FlotillaSharding
-internal import Keyspace
+package import Keyspace
 
 /// Turns observations into the cluster's list of problems. No other code decides whether a cluster is healthy.
 package struct ClusterHealth: Sendable {
@@ -12,6 +12,8 @@ package struct ClusterHealth: Sendable {
     package let groups: [GroupHealth]
     /// Most serious first. Includes the warnings.
     package private(set) var problems: [HealthProblem] = []
+    /// Shards that were idle in this sample and the earlier one, in ascending order.
+    package let unservedShards: [ShardID]
     /// Shards that no leader serves in this sample, although their group has a leader.
     private let idleShards: Set<ShardID>
 
@@ -23,7 +25,8 @@ package struct ClusterHealth: Sendable {
             GroupHealth(gid: gid, members: members, earlier: earlier?.groups.first { $0.gid == gid })
         }
         idleShards = observation.map.map { [groups] in Self.idleShards(of: $0, in: groups) } ?? []
-        var found = clusterProblems(unserved: idleShards.intersection(earlier?.idleShards ?? []))
+        unservedShards = idleShards.intersection(earlier?.idleShards ?? []).sorted()
+        var found = clusterProblems()
         found += observation.hosts?.problems(now: observation.now) ?? []
         for group in groups where !observation.awaitsInit {
             found += GroupDiagnosis(group: group, observation: observation, judgesLag: earlier != nil).problems
@@ -46,7 +49,7 @@ package struct ClusterHealth: Sendable {
         return Set(map.shardIDs.filter { led.contains(map[$0].gid) }).subtracting(served)
     }
 
-    private func clusterProblems(unserved: Set<ShardID>) -> [HealthProblem] {
+    private func clusterProblems() -> [HealthProblem] {
         var problems: [HealthProblem] = []
         func add(_ kind: HealthProblem.Kind, _ text: String, _ remedy: String) {
             problems.append(HealthProblem(kind, "cluster", text, remedy: remedy))
@@ -64,9 +67,9 @@ package struct ClusterHealth: Sendable {
                 .shardsUnserved, "\(unassigned) shards have no group",
                 observation.isManaged ? Self.placementRemedy : "run `flotilla controller join GID=HOST:PORT`")
         }
-        if !unserved.isEmpty {
-            let names = unserved.sorted().prefix(Self.namedShardsMax).map { "\($0)" }.joined(separator: ", ")
-            let more = unserved.count - Self.namedShardsMax
+        if !unservedShards.isEmpty {
+            let names = unservedShards.prefix(Self.namedShardsMax).map { "\($0)" }.joined(separator: ", ")
+            let more = unservedShards.count - Self.namedShardsMax
             add(
                 .shardsUnserved, "no group serves shard \(names)" + (more > 0 ? " and \(more) more" : ""),
                 "a migration may be waiting for its target; see `flotilla controller moves`")

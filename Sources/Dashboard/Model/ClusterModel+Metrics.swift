@@ -1,3 +1,4 @@
+internal import FlotillaHealth
 internal import Keyspace
 
 extension ClusterModel {
@@ -27,7 +28,8 @@ extension ClusterModel {
             replicationLag: lag() ?? Answer.ReplicationLag(entries: 0, groupId: nil, nodeId: nil),
             leaderless: known.filter { $0.leader == nil }.map(\.gid),
             withoutQuorum: known.filter { !$0.hasQuorum }.map(\.gid),
-            underReplicated: known.filter(\.isUnderReplicated).map(\.gid), unservedShards: unserved, hotKeys: hotKeys)
+            underReplicated: known.filter(\.isUnderReplicated).map(\.gid),
+            unservedShards: health?.unservedShards ?? [], hotKeys: hotKeys)
     }
 
     private static let hotKeysMax = 20

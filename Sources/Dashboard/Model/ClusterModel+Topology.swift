@@ -151,15 +151,6 @@ extension ClusterModel {
         }
     }
 
-    var idleShards: [ShardID] {
-        guard let map = config?.map else { return [] }
-        return map.shardIDs.filter { shard in
-            guard let group = group(map[shard].gid), group.answers else { return false }
-            let state = Self.state(group.gid, group, group.shard(shard), map[shard].move?.phase)
-            return state == Self.unknown || state == ShardStatus.State.bePulling.rawValue
-        }
-    }
-
     private static let unknown = "Unknown"
 
     private static func state(

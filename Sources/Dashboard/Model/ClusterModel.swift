@@ -48,11 +48,6 @@ public struct ClusterModel: Sendable {
     private var groupIndex: [GroupID: Int] = [:]
     private(set) var gateways: [String: NodeTrack] = [:]
 
-    /// Shards that nobody served when they were last looked at, though their group answers.
-    private var idle: Set<ShardID> = []
-    /// Those that weren't served the time before either: a freeze doesn't last that long.
-    private(set) var unserved: [ShardID] = []
-
     private(set) var events = EventLog()
     private(set) var moveLog = MoveLog()
     private(set) var historyLog = HistoryLog()
@@ -102,9 +97,6 @@ public struct ClusterModel: Sendable {
         observeGateways(observation.gateways, at: now)
         disagreements.update(groups: groups, map: config?.map)
         observeTransfers()
-        let found = idleShards
-        unserved = found.filter(idle.contains)
-        idle = Set(found)
         observedAt = now
         historyLog.add(sample(at: now))
         health = ClusterHealth(healthObservation(observation), earlier: health)

@@ -157,7 +157,7 @@ extension Answer {
         public var leaderless: [GroupID]
         public var withoutQuorum: [GroupID]
         public var underReplicated: [GroupID]
-        /// Their groups answer, and haven't served them for at least two updates.
+        /// Their groups have leaders, and no leader has served them for at least two updates.
         public var unservedShards: [ShardID]
         /// The hottest first.
         public var hotKeys: [HotKey]
