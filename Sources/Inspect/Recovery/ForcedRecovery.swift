@@ -138,15 +138,7 @@ public final class ForcedRecovery {
         let families = try FamilyTable(engine: engine)
         let view = try engine.snapshot()
         defer { view.close() }
-        var batch = StorageBatch(view: view) { () throws(EngineError) in try families.take() }
-        let note =
-            identity.role == "controller"
-            ? try group.recover(ControllerMachine(), life: life, time: time, in: &batch)
-            : try group.recover(GroupMachine(), life: life, time: time, in: &batch)
-        if identity.role != "controller" { try KeyVersions.advanceAfterRecovery(group.layout, in: &batch) }
-        // No replica is left to repair or verify this one.
-        var writes = batch.batch
-        for name in try ReplicaMarks(group.layout, in: view).names { group.layout.deleteStaged(name, in: &writes) }
+        let (note, writes) = try group.rewrite(life: life, time: time, families: families, in: view)
         try engine.write(writes, durability: .synced)
         view.close()
         // Families that the batch unmapped are swept when the node starts.
