@@ -40,6 +40,15 @@ import Testing
         #expect(outdatedCopies > 0)
     }
 
+    @Test(.sweep) func forcedRecoveryLosesOnlyWritesThatTheSurvivorMissed() {
+        for seed: UInt64 in [12, 15, 64] {
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "host-recovery")
+            let report = World.run(options)
+            #expect(report.violation == nil && report.hostsLost >= 2 && report.writesLost > 0)
+        }
+    }
+
     @Test(.optimizedOnly) func initCreatesExactlyOneCluster() {
         #expect((UInt64(1)...500).filter { InitSimulation.run(seed: $0) != nil } == [])
     }

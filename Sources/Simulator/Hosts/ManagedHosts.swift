@@ -2,7 +2,7 @@ internal import FlotillaHealth
 internal import FlotillaPlacement
 internal import RaftLog
 
-/// The state of the scenarios `hosts`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
+/// The state of the scenarios `hosts`, `host-recovery`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
 final class ManagedHosts {
     /// A machine that runs `flotilla start`.
     final class Machine {
@@ -16,6 +16,10 @@ final class ManagedHosts {
         var backups: SimulatedBackupRunner?
         var smallDisk: SmallDisk?
         var downUntil: UInt64 = 0
+        /// Until then, it runs its replicas and does not report.
+        var silentUntil: UInt64 = 0
+        /// The names of its directories from before a forced recovery.
+        var oldDirectories: Set<String> = []
         var isFlapping: Bool = false
         var isDestroyed: Bool = false
 
@@ -52,6 +56,12 @@ final class ManagedHosts {
     var outdated: Set<Int> = []
     /// The orchestrator waits until then.
     var restoringUntil: UInt64 = 0
+    /// The nodes that a forced recovery has excluded.
+    var setAside: Set<Int> = []
+    /// Nodes that the recovered controller has never known. It may assign their IDs again.
+    var forgotten: Set<Int> = []
+    /// Recovered groups that have not had all their voters since.
+    var regrowing: Set<GroupID> = []
     var health: ClusterHealth?
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.

@@ -19,12 +19,16 @@ extension World {
         return known.membership
     }
 
-    /// No group with data ever has fewer voters than it should.
+    /// No group with data ever has fewer voters than it should, except after a forced recovery.
     func checkGroupSizes() throws {
         guard maps.last?.groups.isEmpty == false else { return }
         for gid in expectedGroups {
             let voters = try committedMembership(of: gid).voters.count
-            if voters < ManagedHosts.replicas { try violate("group \(gid) has shrunk to \(voters) voters") }
+            if voters >= ManagedHosts.replicas {
+                managed.regrowing.remove(gid)
+            } else if !managed.regrowing.contains(gid) {
+                try violate("group \(gid) has shrunk to \(voters) voters")
+            }
         }
     }
 
@@ -39,7 +43,7 @@ extension World {
     /// Every group has one replica in each zone, on hosts that run, and the hosts of a zone share its load.
     mutating func checkPlacement() throws {
         guard isManaged else { return }
-        try checkBackupsResumed()
+        if !options.recoversHost { try checkBackupsResumed() }
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")
         }

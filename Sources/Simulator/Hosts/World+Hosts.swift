@@ -14,7 +14,7 @@ extension World {
 
     mutating func startHosts() throws {
         if let violation = InitSimulation.run(seed: options.seed) { try violate(violation) }
-        try scheduleBackups()
+        if !options.recoversHost { try scheduleBackups() }
         managed.registry.settings.replaceAfterSeconds = 2
         managed.registry.nextGroupID = 1
         for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
@@ -23,6 +23,7 @@ extension World {
         try createNodes(of: managed.registry)
         administrator.isJoined = true
         queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
+        if options.recoversHost { return scheduleHostLoss() }
         queue.schedule(
             .hosts { try $0.options.wipesReadyHosts ? $0.replaceNextHost() : $0.injectHostFault() }, at: 3_000)
         scheduleSmallHost()
@@ -41,10 +42,19 @@ extension World {
     mutating func createNodes(of registry: HostRegistry) throws {
         for replica in registry.groups.flatMap(\.replicas) {
             if replica.gid.rawValue == groups.count { groups.append(WorldGroup(gid: replica.gid, founders: 1)) }
-            guard replica.id == groups[replica.gid].nodes.count else { continue }
+            let isNext = replica.id == groups[replica.gid].nodes.count
+            guard isNext || managed.forgotten.contains(node(of: replica)) else { continue }
+            if managed.machines.contains(where: {
+                $0.report.id == replica.host && $0.oldDirectories.contains(replica.name)
+            }) {
+                try violate("the new replica \(replica.name) takes over a directory from before the recovery")
+            }
             let node = try addNode(Int(replica.id), of: replica.gid, at: replica.address)
-            groups[replica.gid].nodes.append(node)
-            if replica.id == 0 { foundAnew(replica.gid) }
+            if isNext { groups[replica.gid].nodes.append(node) }
+            groups[replica.gid].nodes[Int(replica.id)] = node
+            guard replica.id == 0 else { continue }
+            (groups[replica.gid].knowledge, managed.memberships[replica.gid]) = (GroupKnowledge(), nil)
+            foundAnew(replica.gid)
         }
         report.nodes = nodes.count
     }
@@ -62,13 +72,15 @@ extension World {
         administrator.map = maps.last
         var reports: [HostReport] = []
         for machine in managed.machines where !machine.isDestroyed && machine.downUntil <= now {
-            reports.append(try supervise(machine))
+            let report = try supervise(machine)
+            if machine.silentUntil <= now { reports.append(report) }
             runBackups(on: machine)
         }
         for node in controllerLeaders {
             plan(on: node, reports.filter { _ in !chance(network.lossPercent) })
         }
         try checkGroupSizes()
+        try checkSetAsideDirectories()
     }
 
     private mutating func supervise(_ machine: ManagedHosts.Machine) throws -> HostReport {
@@ -76,6 +88,7 @@ extension World {
         report.freeBytes = try measureDisk(of: machine)
         guard let registry = machine.registry else { return report }
         report.revision = registry.revision
+        for name in machine.oldDirectories { report.replicas[name] = HostReport.Replica(.stopped, engine: "") }
         let assigned = registry.replicas(on: report.id)
         for node in Set(machine.supervision.keys).subtracting(assigned.map(node(of:))).sorted() {
             try crash(node, powerFails: false)

@@ -1,4 +1,5 @@
 internal import Bytes
+internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import Keyspace
@@ -32,14 +33,17 @@ extension World {
             guard case .success(let view) = result, let layout = world.nodes[node].layout,
                 let map = try ControllerMachine.map(number: nil, layout: layout, in: view)
             else { return }
-            guard let index = try HostsRecord(layout, in: view)?.document.withUnsafeBytes({ bigEndianNumber($0) })
-            else {
+            guard let stored = try world.storedRegistry(layout, in: view) else {
                 return world.store(world.managed.registry, on: node)
             }
-            let stored = world.managed.documents[Int(index)]
             try world.observe(stored)
             try then(&world, stored, map)
         }
+    }
+
+    func storedRegistry(_ layout: GroupLayout, in view: any ReadView) throws -> HostRegistry? {
+        let index = try HostsRecord(layout, in: view)?.document.withUnsafeBytes { bigEndianNumber($0) }
+        return index.map { managed.documents[Int($0)] }
     }
 
     private mutating func observe(_ stored: HostRegistry) throws {
@@ -55,7 +59,7 @@ extension World {
         var changed = stored
         for report in reports {
             guard let machine = managed.machines.first(where: { $0.report.id == report.id }) else { continue }
-            if machine.registry?.revision ?? 0 < stored.revision { machine.registry = stored }
+            if machine.registry.map(stored.supersedes) != false { machine.registry = stored }
             if changed.admit(report) != nil { try destroy(machine) }
         }
         if let change = managed.changes.first {

@@ -388,6 +388,15 @@ struct ClusterModel {
         givenUp[gid] = nil
     }
 
+    func writes(missingFrom other: ClusterModel) -> [ClusterHistory.Stamp] {
+        executed.keys.filter { other.executed[$0] == nil }
+    }
+
+    /// After a forced recovery, new values must have higher versions than any that the lost replicas returned.
+    mutating func reserveVersions(of lost: ClusterModel) {
+        (lostVersions, rewritten) = (lost.versions.mapValues(\.version), [])
+    }
+
     private func holds(_ shard: ShardID, _ key: [UInt8]) -> Bool {
         Slot.shard(of: key, shardCount: shardCount) == shard
     }

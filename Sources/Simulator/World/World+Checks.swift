@@ -111,7 +111,7 @@ extension World {
         return membership[id]?.incarnation != nodes[node].incarnation && position.index <= through
     }
 
-    private func isDurable(_ position: LogPosition, on node: Int) throws -> Bool {
+    func isDurable(_ position: LogPosition, on node: Int) throws -> Bool {
         guard let layout = nodes[node].layout else { return false }
         let view = try nodes[node].disk.durable()
         defer { view.close() }
@@ -167,7 +167,7 @@ extension World {
 
     /// State Machine Safety: nobody ever applies another entry at the same index, and everybody makes the same of it.
     mutating func noteApplied(_ applied: [(entry: Entry, reply: MachineReply?)], _ node: Int) throws {
-        guard !applied.isEmpty else { return }
+        guard !applied.isEmpty, !managed.setAside.contains(node) else { return }
         let (name, group) = (nodes[node].name, nodes[node].group)
         var hasStepped = false
         var activated: [(ShardEpoch, Activation)] = []

@@ -205,7 +205,7 @@ extension World {
     }
 
     /// The program is gone; what it had asked for may still happen.
-    private mutating func crash(_ client: WorldClient) throws {
+    mutating func crash(_ client: WorldClient) throws {
         note(at: client.name, "crash with \(client.operations.count) operations under way")
         report.clientCrashes += 1
         for id in client.operations.keys.sorted() { try end(id, .unknown) }

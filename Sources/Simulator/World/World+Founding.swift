@@ -43,7 +43,7 @@ extension World {
         let address = address ?? "\(name):1"
         nodesByAddress[address] = nodes.count
         let disk =
-            try options.disks.map { try SimulatedDisk($0.engine, at: "\($0.path)/\(options.seed)-\(name)") }
+            try options.disks.map { try SimulatedDisk($0.engine, at: "\($0.path)/\(options.seed)-\(nodes.count)") }
             ?? SimulatedDisk()
         nodes.append(
             WorldNode(

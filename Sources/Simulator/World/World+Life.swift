@@ -120,7 +120,7 @@ extension World {
     }
 
     /// The replica starts.
-    private mutating func run(_ node: Int) throws {
+    mutating func run(_ node: Int) throws {
         let (engine, group) = (nodes[node].engine, groups[nodes[node].group])
         let (id, incarnation, seed) = (nodes[node].id, nodes[node].incarnation, random.next())
         let shell: ReplicaShell

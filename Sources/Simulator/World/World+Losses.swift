@@ -133,7 +133,11 @@ extension World {
         }
         note(nil, "shard \(shard) is served again, without \(lost.count) writes")
         report.writesLost += lost.count
-        let own = subjects.filter { Slot.shard(of: names($0)[0], shardCount: knobs.shardCount) == shard }
+        forget(lost, of: subjects.filter { Slot.shard(of: names($0)[0], shardCount: knobs.shardCount) == shard })
+    }
+
+    /// Records in the history that these subjects have lost the writes, and now have the model's values.
+    mutating func forget(_ lost: [ClusterHistory.Stamp], of own: [Int]) {
         let lost = Set(lost.compactMap { history.writes[$0] })
         for (id, operation) in history.operations.enumerated() {
             guard operation.key.map(own.contains) == true, !operation.call.isRead else { continue }

@@ -32,6 +32,8 @@ public struct World {
         /// A managed host's disk fills under a voter, beside unverified snapshots.
         var stallsVoter: Bool = false
         var wipesReadyHosts: Bool = false
+        /// All managed hosts but one are lost, and that one is recovered by force.
+        var recoversHost: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
         public var watches: Bool = false
         /// Above 0, the planner creates and places all groups, starting with this many hosts in three zones.
