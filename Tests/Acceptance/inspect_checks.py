@@ -11,7 +11,7 @@ from redis_checks import Line
 from redis_mode_checks import equal
 from restore_checks import restore
 
-MARKUP = '</title><img src=x onerror="alert(1)">:'
+MARKUP = '</title><img src=x onerror="alert()">:'
 KEYS = 204
 HASH_BYTES = 300 * 1000
 
@@ -53,6 +53,9 @@ def check_filters(cluster, path):
 
     equal(keys("--type zset,string --start a"), ["rank", "session:1"])
     equal(keys("--pattern user:?9[89] --start user:099 --end user:199"), ["user:099", "user:198"])
+    equal(keys("--with-ttl"), ["session:1"])
+    usage = cluster.run("snapshot", "usage", path, "--without-ttl", "--separators=/").decode()
+    require(re.search(r"user:\* +200 ", usage) and "session" not in usage, usage)
     equal(keys("--prefix cart --pattern user*"), [])
     equal(keys("--type zset --ttl"), ["rank\t-1"])
     require(6000 < int(keys("--prefix session --ttl")[0].split("\t")[1]) < 7300, "the TTL counts from the backup")

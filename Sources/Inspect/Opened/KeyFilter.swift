@@ -7,20 +7,23 @@ package struct KeyFilter {
     private let range: ScanRange
     private let types: [ValueType]
     private let pattern: Glob?
+    private let hasTTL: Bool?
 
     /// An empty `end` or `types` selects all. `end` is exclusive.
     package init(
-        prefix: [UInt8] = [], start: [UInt8] = [], end: [UInt8] = [], types: [ValueType] = [], pattern: Glob? = nil
+        prefix: [UInt8] = [], start: [UInt8] = [], end: [UInt8] = [], types: [ValueType] = [], pattern: Glob? = nil,
+        hasTTL: Bool? = nil
     ) {
         range = ScanRange(start: start, end: end, prefix: prefix).narrowed(to: pattern)
-        (self.types, self.pattern) = (types, pattern)
+        (self.types, self.pattern, self.hasTTL) = (types, pattern, hasTTL)
     }
 
     fileprivate var lowerRow: [UInt8] { KeyRows.userKey(range.start) }
     fileprivate var upperRow: [UInt8] { range.end.isEmpty ? [KeyRows.user + 1] : KeyRows.userKey(range.end) }
 
     fileprivate func accepts(_ key: UnsafeRawBufferPointer, _ record: UserRecord) -> Bool {
-        (types.isEmpty || types.contains(record.type)) && pattern?.matches(Array(key)) != false
+        (types.isEmpty || types.contains(record.type)) && hasTTL != (record.end == nil)
+            && pattern?.matches(Array(key)) != false
     }
 }
 

@@ -50,7 +50,8 @@ public struct DiffReport: Encodable, Sendable, Equatable {
 
     public var shards: [Shard] = []
     public var maps: Maps?
-    public var isEqual: Bool { shards.allSatisfy(\.isEqual) && maps?.isEqual != false }
+    /// The maps decide only between two controllers, which have no keys.
+    public var isEqual: Bool { shards.isEmpty ? maps?.isEqual != false : shards.allSatisfy(\.isEqual) }
 
     private enum CodingKeys: String, CodingKey { case isEqual, maps, shards }
 

@@ -27,6 +27,7 @@ struct PrefixCounter {
     /// The prefixes of the last key, which are not in the tables yet. Sorted keys rarely change them.
     private var open: [(length: Int, usage: KeyUsage)] = []
     private var path: [UInt8] = []
+    private var pattern: KeyPattern = KeyPattern()
 
     var isExact: Bool { levels.allSatisfy { $0.droppedWeight == 0 } }
 
@@ -49,6 +50,14 @@ struct PrefixCounter {
     }
 
     mutating func add(_ key: UnsafeRawBufferPointer, bytes: Int) {
+        guard options.foldsIDs, pattern.fold(key, from: options.prefix.count) else {
+            return count(key, bytes: bytes, isPattern: false)
+        }
+        let folded = pattern.bytes
+        folded.withUnsafeBytes { count($0, bytes: bytes, isPattern: true) }
+    }
+
+    private mutating func count(_ key: UnsafeRawBufferPointer, bytes: Int, isPattern: Bool) {
         var common = 0
         while common < min(path.count, key.count), path[common] == key[common] { common += 1 }
         close(longerThan: common)
@@ -57,7 +66,11 @@ struct PrefixCounter {
         let tagEnd = (RedisDatabase.holding(key)?.prefix.count ?? 0) - 1
         let depth = options.depth + (tagEnd >= options.prefix.count ? 1 : 0)
         while open.count < depth, position < min(key.count, options.prefix.count + Self.prefixBytesMax) {
-            if isSeparator[Int(key[position])] || position == tagEnd {
+            let start = open.last?.length ?? options.prefix.count
+            let endsLevel =
+                isSeparator[Int(key[position])] && !(options.foldsIDs && KeyPattern.hasOnlyIDs(key[start..<position]))
+            let endsPattern = isPattern && position == key.count - 1 && position > start
+            if endsLevel || endsPattern || position == tagEnd {
                 path += key[path.count...position]
                 open.append((position + 1, .zero))
             }

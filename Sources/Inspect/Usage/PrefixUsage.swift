@@ -14,6 +14,8 @@ package struct PrefixUsage: Sendable {
         /// Each of these bytes ends a level.
         package var separators: [UInt8] = Array(":/".utf8)
         package var depth: Int = 2
+        /// Counts keys by their `KeyPattern`. An ID is no level of its own.
+        package var foldsIDs: Bool = false
         package var order: Order = .bytes
         /// The most children of one prefix.
         package var top: Int = 20
@@ -26,7 +28,7 @@ package struct PrefixUsage: Sendable {
     /// Passes every key and its size to a function. It may be called twice.
     package typealias Source = (_ visit: (UnsafeRawBufferPointer, Int) -> Void) throws(EngineError) -> Void
 
-    package let prefix: [UInt8]
+    package private(set) var prefix: [UInt8]
     package let usage: KeyUsage
     /// The change since the earlier store, if there is one.
     package let growth: KeyUsage?
@@ -105,6 +107,16 @@ package struct PrefixUsage: Sendable {
         let (size, change) = (rank(self).size, candidates.reduce(0) { $0 + rank($1).growth })
         let large = candidates.filter { listsAll || rank($0).size * 100 > size || rank($0).growth * 100 > change }
         children = Array(large.sorted { rank($0) > rank($1) }.prefix(options.top))
+        guard options.foldsIDs, !options.separators.contains(KeyPattern.terminator) else { return }
+        for child in children.indices where children[child].prefix.last == KeyPattern.terminator {
+            children[child].prefix.removeLast()
+        }
+        // `session:*` would only repeat the row of `session:`.
+        if children.map(\.prefix) == [prefix + [KeyPattern.wildcard]], children[0].usage == usage,
+            prefix != options.prefix
+        {
+            children = []
+        }
     }
 }
 

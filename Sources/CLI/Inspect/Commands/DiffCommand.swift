@@ -7,7 +7,11 @@ public struct DiffCommand: ReadingCommand {
     public static let configuration = CommandConfiguration(
         commandName: "diff", abstract: "Compare the keys and values of two stores.",
         discussion:
-            "Only user records are compared; engines, groups and sessions are ignored. Exit code 2 if they differ.")
+            """
+            Both need the same number of shards. Expiry times count; engines, groups and sessions do not. Two \
+            controllers are compared by their shard maps. Exit code 2 if they differ.
+            """
+    )
 
     @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: ArgumentText.path)
     var a: String
@@ -72,16 +76,14 @@ public struct DiffCommand: ReadingCommand {
                 }
             text += "shard \(one.shard)\t\(what)\t\(hex.text(one.key))\n"
         }
-        if let maps = report.maps {
+        if let maps = report.maps, report.shards.isEmpty {
             let (a, b) = (maps.configInA.map { "\($0)" } ?? "none", maps.configInB.map { "\($0)" } ?? "none")
-            text += "shard maps: config \(a) and config \(b), \(maps.isEqual ? "equal" : "different")\n"
-            if report.shards.isEmpty { return text }
+            return "shard maps: config \(a) and config \(b), \(maps.isEqual ? "equal" : "different")\n"
         }
         let differing = report.shards.filter { !$0.isEqual }
         let equal = report.shards.reduce(0) { $0 + $1.equal }
         guard !differing.isEmpty else {
             return text + "equal: \(equal) keys in \(report.shards.count) shards\n"
-                + (report.isEqual ? "" : "different: only the shard maps\n")
         }
         let all = differing.reduce(0) { $0 + $1.onlyInA + $1.onlyInB + $1.differs }
         if all > UInt64(listed.count) { text += "and \(all - UInt64(listed.count)) more\n" }

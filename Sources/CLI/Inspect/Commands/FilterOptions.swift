@@ -5,12 +5,21 @@ internal import FlotillaInspect
 
 /// Narrows `SelectionOptions` by type, pattern and range.
 struct FilterOptions: ParsableArguments {
+    enum Expiry: EnumerableFlag {
+        case withTtl, withoutTtl
+
+        static func help(for value: Expiry) -> ArgumentHelp? {
+            "Only keys \(value == .withTtl ? "with" : "without") a TTL."
+        }
+    }
+
     private static let typeNames: String = ValueType.allCases.map(\.name).joined(separator: ", ")
 
     @Option(help: "Only keys of these types, separated by commas: \(typeNames).") var type: String?
     @Option(help: "Only keys that match this glob pattern, as in Redis's KEYS.") var pattern: String?
     @Option(help: "First key (\\xNN escapes a byte).") var start: String?
     @Option(help: "Exclusive upper bound (\\xNN escapes a byte).") var end: String?
+    @Flag var expiry: Expiry?
 
     func filter(_ selected: SelectionOptions, _ hex: HexOption) throws -> KeyFilter {
         let names = type.map { commaList($0.lowercased()) } ?? []
@@ -26,7 +35,7 @@ struct FilterOptions: ParsableArguments {
         }
         return KeyFilter(
             prefix: try selected.selection(hex).prefix, start: start, end: end, types: types,
-            pattern: pattern.map(Glob.init))
+            pattern: pattern.map(Glob.init), hasTTL: expiry.map { $0 == .withTtl })
     }
 }
 
@@ -35,10 +44,13 @@ struct PrefixOptions: ParsableArguments {
     @Option(help: "Each of these ASCII characters ends a prefix (\\xNN escapes a byte).")
     var separators: String = BytesText.escaped(PrefixUsage.Options().separators)
     @Option(help: "Levels of prefixes, 1 to 8.") var depth: Int = PrefixUsage.Options().depth
+    @Flag(inversion: .prefixedNo, help: "Show numbers, UUIDs and hashes in keys as * (default: except in JSON).")
+    var foldIds: Bool?
 
     var options: PrefixUsage.Options {
         var options = PrefixUsage.Options()
         (options.separators, options.depth) = (BytesText.parse(separators), depth)
+        options.foldsIDs = foldIds ?? true
         return options
     }
 

@@ -11,10 +11,10 @@ struct UsageCommand: ReadingCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "usage", abstract: "Show keys and bytes by prefix, and their growth.",
         discussion: """
-            Sizes include the elements of collections. Use --prefix to look below one row.
+            Sizes include the elements of collections. Use --prefix or --pattern to look below one row.
 
             Examples:
-              flotilla snapshot usage backups/tuesday
+              flotilla snapshot usage backups/tuesday --without-ttl
               flotilla snapshot usage backups/tuesday --since backups/monday
             """)
 
@@ -41,6 +41,8 @@ struct UsageCommand: ReadingCommand {
         let (selection, filter) = try (selected.selection(hex), filtered.filter(selected, hex))
         var options = levels.options
         (options.prefix, options.top, options.order) = (selection.prefix, top, sort == .bytes ? .bytes : .keys)
+        // Programs expect literal prefixes.
+        options.foldsIDs = levels.foldIds ?? !format.isJSON
         let stores = try [place.path, since].compactMap { try $0.map(worker.open) }
         defer { withExtendedLifetime(stores) {} }
         worker.expect(bytes: stores.reduce(0) { $0 + $1.bytesEstimate })
@@ -49,7 +51,11 @@ struct UsageCommand: ReadingCommand {
             PrefixUsage.source(try worker.shards(of: $0, selection), filter, worker.progress)
         }
         let usage = try PrefixUsage.read(sources[0], since: sources.dropFirst().first, options)
-        if usage.usage == .zero { worker.suggestDatabasePrefix(in: stores[0]) }
+        if usage.usage == .zero, selection.prefix.contains(UInt8(ascii: "*")) {
+            worker.note("flotilla: nothing matches; --prefix is literal, so give a row with * to --pattern")
+        } else if usage.usage == .zero {
+            worker.suggestDatabasePrefix(in: stores[0])
+        }
         try worker.output.write(format.isJSON ? JSONText.pretty(usage) : usage.table(by: options.order, hex).text)
     }
 
