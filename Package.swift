@@ -20,8 +20,8 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
-// For tests and rarely run code, which compile three times as fast without the optimizer. A library product must not
-// include such a module, because SwiftPM refuses unsafe flags in a dependency.
+// For tests and rarely run code, which compile three times as fast without the optimizer. SwiftPM accepts unsafe
+// flags in a dependency from tools version 6.2 on.
 let unoptimized: [SwiftSetting] = settings + [.unsafeFlags(["-Onone"])]
 let tests: [SwiftSetting] = unoptimized
 
@@ -341,6 +341,7 @@ var targets: [Target] = [
 if !coreOnly {
     products += [
         .executable(name: "flotilla", targets: ["flotilla"]),
+        .library(name: "FlotillaProgram", targets: ["FlotillaProgram"]),
         .library(name: "FlotillaClient", targets: ["Client", "Keyspace"]),
         .library(name: "FlotillaOpenSSL", targets: ["FlotillaOpenSSL"]),
     ]
@@ -526,14 +527,17 @@ if !coreOnly {
                 "FlotillaServer", "FlotillaSharding", "RaftLog", "Engines", "Keyspace", argumentParser, logging,
             ],
             path: "Sources/CLI/Commands", swiftSettings: unoptimized),
+        .target(
+            name: "FlotillaProgram", dependencies: ["Engines", "FlotillaCProcess", "FlotillaCommands"],
+            path: "Sources/CLI/Program", swiftSettings: settings),
         .executableTarget(
-            name: "flotilla", dependencies: ["FlotillaCProcess", "FlotillaCommands"], path: "Sources/CLI/flotilla",
+            name: "flotilla", dependencies: ["FlotillaProgram"], path: "Sources/CLI/flotilla",
             swiftSettings: settings,
             linkerSettings: [.unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release))]),
         // The same, and counts what it asks of Swift's runtime, for scripts/accept.
         .target(name: "FlotillaCRuntimeCounts", path: "Benchmarks/CRuntimeCounts"),
         .executableTarget(
-            name: "flotilla-counted", dependencies: ["FlotillaCProcess", "FlotillaCRuntimeCounts", "FlotillaCommands"],
+            name: "flotilla-counted", dependencies: ["FlotillaCRuntimeCounts", "FlotillaProgram"],
             path: "Benchmarks/CountedNode", swiftSettings: settings,
             linkerSettings: [
                 .unsafeFlags(withinIt, .when(platforms: [.linux], configuration: .release)), .unsafeFlags(counted),

@@ -1,7 +1,7 @@
 internal import Synchronization
 
 /// An engine that can rewrite its files to return their unused space to the file system.
-package protocol CompactableEngine: StorageEngine {
+public protocol CompactableEngine: StorageEngine {
     /// Whether writes wait until `rewrite` returns. Reads never do.
     var rewriteBlocksWrites: Bool { get }
     /// The tombstones that cursors have skipped, not counting short runs.
@@ -11,13 +11,20 @@ package protocol CompactableEngine: StorageEngine {
     func rewrite(_ progress: CompactionProgress) throws(EngineError)
 }
 
+extension StorageEngine {
+    /// The most thorough compaction that the engine has.
+    package func compactFiles(_ progress: CompactionProgress = CompactionProgress()) throws(EngineError) {
+        if let engine = self as? any CompactableEngine { try engine.rewrite(progress) } else { try compact() }
+    }
+}
+
 /// Shared between a running `rewrite` and the threads that watch or cancel it.
-package final class CompactionProgress: Sendable {
+public final class CompactionProgress: Sendable {
     private let total: Atomic<UInt64> = Atomic(0)
     private let done: Atomic<UInt64> = Atomic(0)
     private let cancelled: Atomic<Bool> = Atomic(false)
 
-    package init() {}
+    public init() {}
 
     /// An estimate from 0 to 99.
     package var percent: Int {
@@ -27,9 +34,11 @@ package final class CompactionProgress: Sendable {
     /// Makes `rewrite` throw `closed`.
     package func cancel() { cancelled.store(true, ordering: .relaxed) }
 
-    func expect(_ units: UInt64) { total.store(units, ordering: .relaxed) }
+    /// Sets the total amount of work, in any unit.
+    public func expect(_ units: UInt64) { total.store(units, ordering: .relaxed) }
 
-    func advance(by units: UInt64) throws(EngineError) {
+    /// Throws `closed` after a cancellation.
+    public func advance(by units: UInt64) throws(EngineError) {
         done.add(units, ordering: .relaxed)
         if cancelled.load(ordering: .relaxed) { throw .closed }
     }

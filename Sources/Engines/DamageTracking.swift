@@ -1,5 +1,5 @@
 /// An engine whose background work can find damage.
-package protocol DamageTrackingEngine: StorageEngine {
+public protocol DamageTrackingEngine: StorageEngine {
     /// The first error of each existing family in which a compaction or a point read has found damage since opening.
     var damagedFamilies: [FamilyID: EngineError] { get }
 
@@ -9,6 +9,6 @@ package protocol DamageTrackingEngine: StorageEngine {
 }
 
 /// A view that knows of damage that a scan may miss, such as in a Bloom filter or in a block that is also cached.
-package protocol DamageTrackingView: ReadView {
+public protocol DamageTrackingView: ReadView {
     func knownDamage(in family: FamilyID) -> EngineError?
 }

@@ -1,6 +1,30 @@
-// Source compatibility with release cada8d8. Tests/Compatibility has programs that use these declarations.
+// Source compatibility with earlier releases. Tests/Compatibility has programs that use these declarations.
+
+extension StorageEngine {
+    @available(*, deprecated, message: "Use name.")
+    public var kind: EngineKind { .memory }
+
+    @available(*, deprecated, message: "Implement name.")
+    public var name: EngineName { EngineName(kind) }
+}
 
 extension DirectoryIdentity {
+    /// The built-in engine, or `memory` for any other.
+    @available(*, deprecated, message: "Use engineName.")
+    public var engine: EngineKind {
+        get { EngineKind(rawValue: engineName.rawValue) ?? .memory }
+        set { engineName = EngineName(newValue) }
+    }
+
+    public init(
+        engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String,
+        format: Int = formatInitial
+    ) {
+        self.init(
+            engine: EngineName(engine), role: role, groupId: groupId, nodeId: nodeId, incarnation: incarnation,
+            format: format)
+    }
+
     @available(*, deprecated, message: "Pass a GroupID.")
     @_disfavoredOverload
     public init(
@@ -14,6 +38,19 @@ extension DirectoryIdentity {
 }
 
 extension NodeDirectory {
+    public static func open(
+        _ path: String, engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String
+    ) throws(EngineError) -> NodeDirectory {
+        try open(
+            path, engine: EngineName(engine), role: role, groupId: groupId, nodeId: nodeId, incarnation: incarnation)
+    }
+
+    public static func makeCopy(_ path: String, of original: DirectoryIdentity, engine: EngineKind)
+        throws(EngineError) -> NodeDirectory
+    {
+        try makeCopy(path, of: original, engine: EngineName(engine))
+    }
+
     @available(*, deprecated, message: "Pass a GroupID.")
     @_disfavoredOverload
     public static func open(

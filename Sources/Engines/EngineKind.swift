@@ -1,4 +1,4 @@
-/// Which library keeps an engine's bytes.
+/// The built-in engines. ``EngineName`` also names those of other packages.
 public enum EngineKind: String, CaseIterable, Sendable, Codable, CustomStringConvertible {
     case rocksdb
     case lmdb

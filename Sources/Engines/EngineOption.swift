@@ -1,17 +1,17 @@
-/// The settings that `--engine-option` may change. None of them affects durability or the on-disk format.
-package enum EngineOption: String, CaseIterable, Sendable {
-    case readThreads = "read_threads"
-    case rowCache = "row_cache_mb"
-    case writeBuffer = "write_buffer_mb"
-    case readahead
-    case backgroundJobs = "max_background_jobs"
-    case subcompactions = "max_subcompactions"
-    case openFiles = "max_open_files"
-    case walBytes = "max_total_wal_size"
-    case level0Files = "level0_file_num_compaction_trigger"
-    case levelBytes = "max_bytes_for_level_base"
-    case tableBytes = "target_file_size_base"
-    case blockBytes = "block_size"
+/// An integer setting that `--engine-option` may change. It must not affect durability or the on-disk format.
+public struct EngineOption: Hashable, Sendable {
+    static let readThreads: EngineOption = EngineOption("read_threads", 1...128)
+    static let rowCache: EngineOption = EngineOption("row_cache_mb", 0...65_536)
+    static let writeBuffer: EngineOption = EngineOption("write_buffer_mb", 4...4_096)
+    static let backgroundJobs: EngineOption = EngineOption("max_background_jobs", 1...128)
+    package static let readahead: EngineOption = EngineOption("readahead", 0...1)
+    package static let openFiles: EngineOption = EngineOption("max_open_files", 64...(1 << 20))
+
+    public let name: String
+    /// Other values are refused before the engine is opened.
+    public let range: ClosedRange<Int>
+
+    public init(_ name: String, _ range: ClosedRange<Int>) { (self.name, self.range) = (Self.normalized(name), range) }
 
     package struct Invalid: Error, CustomStringConvertible {
         package let description: String
@@ -25,36 +25,19 @@ package enum EngineOption: String, CaseIterable, Sendable {
         "unordered",
     ]
 
-    private var range: ClosedRange<Int> {
-        switch self {
-        case .readThreads, .backgroundJobs, .subcompactions: 1...128
-        case .rowCache: 0...65_536
-        case .writeBuffer: 4...4_096
-        case .readahead: 0...1
-        case .openFiles: 64...(1 << 20)
-        case .walBytes, .levelBytes, .tableBytes: (1 << 20)...(1 << 36)
-        case .level0Files: 1...16
-        case .blockBytes: 1_024...(1 << 20)
-        }
-    }
-
-    private func applies(to kind: EngineKind) -> Bool {
-        switch self {
-        case .readThreads, .rowCache, .writeBuffer: true
-        case .readahead: kind == .lmdb
-        default: kind == .rocksdb
-        }
+    private static func all(of engine: EngineName) -> [EngineOption] {
+        [.readThreads, .rowCache, .writeBuffer] + (engine.descriptor?.options ?? [])
     }
 
     /// Whether `NAME=VALUE` names an option of this engine. The value is not checked.
-    package static func isSupported(_ setting: String, by kind: EngineKind) -> Bool {
+    package static func isSupported(_ setting: String, by engine: EngineName) -> Bool {
         let name = setting.prefix { $0 != "=" }.filter { !$0.isWhitespace }
-        return EngineOption(rawValue: normalized(String(name)))?.applies(to: kind) ?? false
+        return all(of: engine).contains { $0.name == normalized(String(name)) }
     }
 
     private static func normalized(_ name: String) -> String { name.lowercased().replacing("-", with: "_") }
 
-    static func parse(_ settings: [String], for kind: EngineKind) throws(Invalid) -> [EngineOption: Int] {
+    static func parse(_ settings: [String], for engine: EngineName) throws(Invalid) -> [EngineOption: Int] {
         var values: [EngineOption: Int] = [:]
         for setting in settings {
             let parts: [String] = setting.split(separator: "=", maxSplits: 1).map {
@@ -62,12 +45,13 @@ package enum EngineOption: String, CaseIterable, Sendable {
             }
             guard parts.count == 2 else { throw Invalid("\(setting.debugDescription) is not NAME=VALUE") }
             let name: String = normalized(parts[0])
-            guard let option = EngineOption(rawValue: name), option.applies(to: kind) else {
+            guard let option = all(of: engine).first(where: { $0.name == name }) else {
                 let weakens: Bool =
-                    EngineOption(rawValue: name) == nil && durabilityWords.contains { name.contains($0) }
+                    !EngineName.durable.contains { isSupported(name, by: $0) }
+                    && durabilityWords.contains { name.contains($0) }
                 let problem: String = weakens ? "is refused because it could weaken durability" : "is not supported"
-                let names: String = allCases.filter { $0.applies(to: kind) }.map(\.rawValue).joined(separator: ", ")
-                throw Invalid("\(parts[0].debugDescription) \(problem); \(kind) takes \(names)")
+                let names: String = all(of: engine).map(\.name).joined(separator: ", ")
+                throw Invalid("\(parts[0].debugDescription) \(problem); \(engine) takes \(names)")
             }
             guard let value = Int(parts[1]), option.range.contains(value) else {
                 throw Invalid(

@@ -1,31 +1,34 @@
 /// The memory, threads and files that an engine and its readers may use. The defaults suit tools and embedded use.
-package struct EngineTuning: Sendable, Equatable {
+public struct EngineTuning: Sendable, Equatable {
     package static let cacheMebibytesRange: ClosedRange<Int> = 32...(1 << 24)
 
-    /// RocksDB's block cache, or SQLite's page caches. LMDB uses the kernel's page cache.
-    package var blockCacheBytes: Int = 64 << 20
-    package var writeBufferBytes: Int = 40 << 20
+    /// The engine's share of `--cache-size` for cached blocks or pages.
+    public var blockCacheBytes: Int = 64 << 20
+    /// Its share for writes in memory. Buffers that are being flushed may take half as much again.
+    public var writeBufferBytes: Int = 40 << 20
     package var rowCacheBytes: Int = 40 << 20
     package var readThreads: Int = 4
     package var backgroundJobs: Int = 2
-    package var openFiles: Int = 512
+    /// The files that it may keep open.
+    public var openFiles: Int = 512
     /// How long one RocksDB write waits for flushes while the memtables exceed `memtableBytesMax`.
     /// A longer wait would look like a stalled disk and transfer leadership.
     package var flushTimeout: Duration = .milliseconds(100)
     /// Lets the kernel read around LMDB's page faults, which helps only if most of the file will be read.
     package var readsAhead: Bool = false
-    package var overrides: [EngineOption: Int] = [:]
+    /// The values of `--engine-option`.
+    public var overrides: [EngineOption: Int] = [:]
 
-    package init() {}
+    public init() {}
 
     /// Divides `cacheBytes` among the caches and write buffers, and applies `NAME=VALUE` options.
-    package init(_ kind: EngineKind, cacheBytes: Int, cores: Int, openFiles: Int, options: [String])
+    package init(_ engine: EngineName, cacheBytes: Int, cores: Int, openFiles: Int, options: [String])
         throws(EngineOption.Invalid)
     {
-        overrides = try EngineOption.parse(options, for: kind)
-        // Larger write buffers lengthen crash recovery, and a larger row cache takes too long to clear.
-        let writeBufferMax: Int = kind == .rocksdb ? 256 << 20 : 40 << 20
+        overrides = try EngineOption.parse(options, for: engine)
+        let writeBufferMax = engine.descriptor?.writeBufferBytesMax ?? writeBufferBytes
         writeBufferBytes = overrides[.writeBuffer].map { $0 << 20 } ?? min(cacheBytes / 4, writeBufferMax)
+        // A larger row cache takes too long to clear.
         rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? min(cacheBytes / 4, 128 << 20)
         // Buffers that are being flushed and the row cache's hash table count too. An eighth is left for table readers,
         // compaction buffers, connections and the allocator's fragmentation.
@@ -42,6 +45,14 @@ package struct EngineTuning: Sendable, Equatable {
         backgroundJobs = overrides[.backgroundJobs] ?? min(max(cores / 2, 2), 16)
         self.openFiles = overrides[.openFiles] ?? openFiles
         readsAhead = overrides[.readahead] == 1
+    }
+
+    /// For the startup log.
+    package func summary(for engine: EngineName) -> String {
+        var parts = ["row cache \(rowCacheBytes >> 20) MiB", "write buffers \(writeBufferBytes >> 20) MiB"]
+        if engine.descriptor?.hasBlockCache == true { parts.append("engine cache \(blockCacheBytes >> 20) MiB") }
+        parts += ["\(readThreads) read threads"] + (engine.descriptor?.tuningSummary(self) ?? [])
+        return "\(engine): " + parts.joined(separator: ", ")
     }
 
     /// A quarter of the memory. Requests take an eighth, and the kernel's page cache the rest.

@@ -1,16 +1,16 @@
 /// An engine that stores each row in consecutive pages, so that scattered free pages hold only small rows.
-package protocol FragmentingEngine: StorageEngine {
+public protocol FragmentingEngine: StorageEngine {
     /// Leaves out the pages that an open snapshot still needs.
     func freeExtents() throws(EngineError) -> FreeExtents
 }
 
 /// The runs of consecutive free pages in a file.
-package struct FreeExtents: Sendable {
-    package let pageBytes: Int
+public struct FreeExtents: Sendable {
+    public let pageBytes: Int
     /// The number of runs, by their length in pages.
-    package var runs: [Int: Int]
+    public var runs: [Int: Int]
 
-    package init(pageBytes: Int, runs: [Int: Int] = [:]) { (self.pageBytes, self.runs) = (pageBytes, runs) }
+    public init(pageBytes: Int, runs: [Int: Int] = [:]) { (self.pageBytes, self.runs) = (pageBytes, runs) }
 
     /// The bytes that fit for any mix of rows of up to `rowBytes`. The end of each run may stay unused.
     package func capacity(forRowsOf rowBytes: Int) -> Int {

@@ -136,7 +136,7 @@
             var run: (family: FamilyID, bytes: [UInt8], sizes: [(key: Int, value: Int?)]) = (Self.family, [], [])
             func endRun() {
                 guard !run.sizes.isEmpty else { return }
-                rows[run.family, default: RowOverlay()].add(Array(run.bytes[...]), sizes: run.sizes, tag: serial)
+                rows[run.family, default: RowOverlay()].add(run.bytes, sizes: run.sizes, tag: serial)
                 lastSegments[run.family] = serial
                 run.bytes.removeAll(keepingCapacity: true)
                 run.sizes.removeAll(keepingCapacity: true)

@@ -39,7 +39,7 @@ final class LoadPace: Sendable {
 }
 
 /// An engine whose loads take turns with its only writer.
-package protocol SlicedLoadingEngine {
+public protocol SlicedLoadingEngine {
     /// Also applies to running loads.
     func setLoadRest(_ rest: SliceRest)
 }

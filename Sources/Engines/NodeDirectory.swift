@@ -15,7 +15,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
     public static let formatOldest = 2
 
     public var format: Int
-    public var engine: EngineKind
+    public var engineName: EngineName
     /// "controller" or "group".
     public var role: String
     public var groupId: GroupID
@@ -32,12 +32,18 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// Where the node lives now, if not here: its directory was converted to another engine's.
     public var movedTo: String?
 
+    private enum CodingKeys: String, CodingKey {
+        case format, role, groupId, nodeId, incarnation, clusterId, hasJoined, isCopy, movedTo
+        case engineName = "engine"
+    }
+
+    @_disfavoredOverload
     public init(
-        engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String,
+        engine: EngineName, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String,
         format: Int = formatInitial
     ) {
         self.format = format
-        self.engine = engine
+        engineName = engine
         self.role = role
         self.groupId = groupId
         self.nodeId = nodeId
@@ -54,7 +60,7 @@ public struct DirectoryIdentity: Codable, Sendable, Equatable {
     /// Who it is, in words.
     public var summary: String {
         let owner = role == "controller" ? "controller node \(nodeId)" : "node \(nodeId) of group \(groupId)"
-        return "\(owner) on \(engine)" + (clusterId.map { ", cluster \($0)" } ?? "")
+        return "\(owner) on \(engineName)" + (clusterId.map { ", cluster \($0)" } ?? "")
     }
 }
 
@@ -120,8 +126,9 @@ public final class NodeDirectory: Sendable {
     /// something else is refused before a byte of it changes.
     ///
     /// - Parameter incarnation: 32 hexadecimal digits for a new directory.
+    @_disfavoredOverload
     public static func open(
-        _ path: String, engine: EngineKind, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String
+        _ path: String, engine: EngineName, role: String, groupId: GroupID, nodeId: UInt64, incarnation: String
     ) throws(EngineError) -> NodeDirectory {
         if let present = try identity(at: path) {
             try check(present, at: path, engine: engine, role: role, groupId: groupId, nodeId: nodeId)
@@ -161,10 +168,11 @@ public final class NodeDirectory: Sendable {
 
     /// Whether a server may run on it as this node.
     private static func check(
-        _ present: DirectoryIdentity, at path: String, engine: EngineKind, role: String, groupId: GroupID,
+        _ present: DirectoryIdentity, at path: String, engine: EngineName, role: String, groupId: GroupID,
         nodeId: UInt64
     ) throws(EngineError) {
-        if (present.engine, present.role, present.groupId, present.nodeId) != (engine, role, groupId, nodeId) {
+        if (present.engineName, present.role, present.groupId, present.nodeId) != (engine, role, groupId, nodeId) {
+            try present.engineName.requireDescriptor(for: path)
             let wanted = DirectoryIdentity(
                 engine: engine, role: role, groupId: groupId, nodeId: nodeId, incarnation: present.incarnation)
             throw .mismatch(
@@ -194,17 +202,19 @@ public final class NodeDirectory: Sendable {
         tuning: EngineTuning = EngineTuning(),
         validate: (any StorageEngine) throws(EngineError) -> Void
     ) throws(EngineError) -> any StorageEngine {
-        guard identity.hasJoined == true, identity.engine != .memory else { return try openUnverifiedEngine(tuning) }
+        guard identity.hasJoined == true, identity.engineName != .memory else {
+            return try openUnverifiedEngine(tuning)
+        }
         do throws(EngineError) {
             return try givingRoom { () throws(EngineError) in
-                try identity.engine.openVerified(enginePath, tuning: tuning) { (reader) throws(EngineError) in
+                try identity.engineName.openVerified(enginePath, tuning: tuning) { (reader) throws(EngineError) in
                     try validate(reader)
                     try raiseFormat(to: DirectoryIdentity.formatInitial)
                 }
             }
         } catch {
-            // Verifying SQLite needs a temporary file. A node with a full disk must still start, to accept deletes.
-            guard error.isForWantOfRoom, identity.engine == .sqlite else { throw error }
+            // Verifying may need temporary files. A node with a full disk must still start, to accept deletes.
+            guard error.isForWantOfRoom, identity.engineName.descriptor?.readOnlyNeedsSpace == true else { throw error }
             return try openUnverifiedEngine(tuning)
         }
     }
@@ -213,7 +223,7 @@ public final class NodeDirectory: Sendable {
     {
         // First: an earlier program would misread what a crash leaves from now on.
         try raiseFormat(to: DirectoryIdentity.formatInitial)
-        return try givingRoom { () throws(EngineError) in try identity.engine.open(enginePath, tuning: tuning) }
+        return try givingRoom { () throws(EngineError) in try identity.engineName.open(enginePath, tuning: tuning) }
     }
 
     /// Durably raises the format, so that builds which know only older formats refuse the directory. Never lowers it.
@@ -300,9 +310,10 @@ public final class NodeDirectory: Sendable {
 
     /// Locks a stopped node's directory, of whatever engine and role, and changes nothing else in it. For tools.
     public static func openStopped(_ path: String) throws(EngineError) -> NodeDirectory {
-        guard try identity(at: path) != nil else {
+        guard let found = try identity(at: path) else {
             throw .mismatch("\(path) is not a node directory: it holds no file FLOTILLA")
         }
+        try found.engineName.requireDescriptor(for: path)
         guard fileExists("\(path)/engine") else { throw .corruption(place: "\(path): engine/ is missing") }
         let lock = try DirectoryLock.working(in: path)
         guard let present = try identity(at: path) else { throw .corruption(place: "\(path)/FLOTILLA is missing") }
@@ -323,11 +334,12 @@ public final class NodeDirectory: Sendable {
     }
 
     /// A new directory, to be filled offline: a copy until `adopt` is called. It must not exist, or be empty.
+    @_disfavoredOverload
     public static func makeCopy(
-        _ path: String, of original: DirectoryIdentity, engine: EngineKind
+        _ path: String, of original: DirectoryIdentity, engine: EngineName
     ) throws(EngineError) -> NodeDirectory {
         var identity = original
-        identity.engine = engine
+        identity.engineName = engine
         identity.isCopy = true
         identity.movedTo = nil
         return try make(path, identity)
@@ -382,8 +394,8 @@ public final class NodeDirectory: Sendable {
     }
 }
 
-/// Says, durably, that an engine's directory is a copy: it has the votes of its original, and must not run in its place.
-func markCopy(_ directory: String) throws(EngineError) {
+/// Durably marks an engine's directory as a copy. Servers refuse it, because the original may have voted since.
+public func markCopy(_ directory: String) throws(EngineError) {
     let sentence = "A copy, for inspection and backup. No server may run on it as if it were the original.\n"
     try writeFile("\(directory)/\(NodeDirectory.copyMark)", Array(sentence.utf8), sync: true)
     try syncDirectory(directory)

@@ -1,6 +1,6 @@
 #if LMDB || SQLite
     /// What has been written and is not in its places in the engine's file yet, for engines whose file takes a sync, or many random
-    /// pages, with each transaction. Every snapshot has a copy and sees it over what the file holds.
+    /// pages, with each transaction. Snapshots read it through an `OverlayView`.
     ///
     /// Fresh rows become durable all together, in one transaction, so that a crash leaves a prefix of what was written. A few go to their
     /// places then, many into the `Journal`. The overlay decides what each transaction writes (`Step`); the engine carries it out.
@@ -65,7 +65,6 @@
         private var fresh: [FamilyID: RowOverlay] = [:]
         /// About the memory that it takes.
         private var bytes = 0
-        private var batches: UInt64 = 0
         private var journal: Journal
         var compactor: OverlayCompactor?
 
@@ -77,9 +76,6 @@
             journal = try Journal(shape, in: view)
         }
 
-        /// For whoever reads the file alone.
-        static let none = Overlay(JournalShape(pieceBytes: 1))
-
         var isDurable: Bool { fresh.isEmpty }
         var hasJournal: Bool { !journal.isEmpty }
         var isEmpty: Bool { isDurable && !hasJournal }
@@ -87,42 +83,8 @@
         /// Rows can't be written into the family without a look at the overlay.
         func concerns(_ family: FamilyID) -> Bool { fresh[family] != nil || journal.mentions(family) }
 
-        // MARK: - Reading
-
-        package func find(_ family: FamilyID, _ key: [UInt8]) -> RowOverlay.Found {
-            if !fresh.isEmpty, let found = fresh[family]?.find(key), found != .absent { return found }
-            return journal.isEmpty ? .absent : journal.rows[family]?.find(key) ?? .absent
-        }
-
-        func layers(of family: FamilyID) -> (newer: RowOverlay, older: RowOverlay) {
-            (fresh[family] ?? RowOverlay(), journal.rows[family] ?? RowOverlay())
-        }
-
-        /// Of so many rows of each layer it is looked up whether they are new.
-        private static let samplesMax = 16
-
-        /// About what a family has, by what the file has of it.
-        func statistics(
-            of family: FamilyID, inFile: FamilyStatistics, fileHas: ([UInt8]) throws(EngineError) -> Bool
-        ) throws(EngineError) -> FamilyStatistics {
-            var (keys, bytes) = (Int(clamping: inFile.keys), Int(clamping: inFile.bytes))
-            let (newer, older) = layers(of: family)
-            for (rows, below) in [(older, RowOverlay()), (newer, older)] where !rows.isEmpty {
-                let samples = rows.samples(atMost: Self.samplesMax)
-                var (added, addedBytes, deleted) = (0, 0, 0)
-                for (key, valueCount) in samples {
-                    let found = below.find(key)
-                    let wasThere = found == .absent ? try fileHas(key) : found != .deleted
-                    if let valueCount, !wasThere {
-                        (added, addedBytes) = (added + 1, addedBytes + key.count + valueCount)
-                    }
-                    if valueCount == nil, wasThere { deleted += 1 }
-                }
-                // One large value among the samples doesn't stand for many.
-                bytes += min(rows.bytes, (addedBytes - deleted * (bytes / max(1, keys))) * rows.count / samples.count)
-                keys += (added - deleted) * rows.count / samples.count
-            }
-            return FamilyStatistics(keys: UInt64(clamping: keys), bytes: UInt64(clamping: bytes))
+        package var view: OverlayView {
+            isEmpty ? .empty : OverlayView(fresh: fresh, journaled: journal.rows, compactor: compactor)
         }
 
         // MARK: - Deciding
@@ -190,7 +152,7 @@
         /// The same, and the family's rows are in their places: it is no concern of the overlay any more.
         func flushing(placing family: FamilyID) -> Step {
             var step = flushing(dropping: family)
-            let (newer, older) = layers(of: family)
+            let (newer, older) = view.layers(of: family)
             step.placed += [(family, older), (family, newer)]
             return step
         }
@@ -219,7 +181,7 @@
             let journals = mustSlice || isWorthJournal(rows, with: isSmall ? batch : WriteBatch()) && journal.takesRows
             var step = Step(batch: batch, isWhole: !(journals && isSmall))
             if journals {
-                Self.add(batch, tag: batches + 1, to: &rows) { !step.isWhole && $0.mayWait }
+                Self.add(batch, to: &rows) { !step.isWhole && $0.mayWait }
             } else {
                 step.placed = rows.map { ($0.key, $0.value) }
             }
@@ -258,8 +220,7 @@
         /// Takes in a batch, or of a logged one the operations that may lag.
         package mutating func add(_ batch: WriteBatch, _ durability: Durability) {
             precondition(batch.isPointwise, "range deletes don't wait in the overlay")
-            batches += 1
-            let come = Self.add(batch, tag: batches, to: &fresh) { durability != .logged || $0.mayLag }
+            let come = Self.add(batch, to: &fresh) { durability != .logged || $0.mayLag }
             journal.note(come: come)
             bytes += batch.waitingBytes(durability)
         }
@@ -268,15 +229,14 @@
         /// - Returns: Bytes of those that wait.
         @discardableResult @inline(__always)
         private static func add(
-            _ batch: WriteBatch, tag: UInt64, to families: inout [FamilyID: RowOverlay],
+            _ batch: WriteBatch, to families: inout [FamilyID: RowOverlay],
             waits: (WriteBatch.Operation) -> Bool
         ) -> Int {
             guard !families.isEmpty || batch.operations.contains(where: waits) else { return 0 }
-            let kept = batch.operations.contains(where: waits) ? batch.keepableBytes : []
             var (bytes, absent) = (0, FamilyID?.none)
             batch.forEachOperation { (operation, key, value) throws(Never) in
                 if waits(operation) {
-                    families[operation.family, default: RowOverlay()].set(operation, in: kept, tag: tag)
+                    families[operation.family, default: RowOverlay()].set(key, operation.kind == .put ? value : nil)
                     (bytes, absent) = (bytes + key.count + value.count, nil)
                 } else if operation.family != absent {
                     guard let index = families.index(forKey: operation.family) else { return absent = operation.family }

@@ -1,5 +1,10 @@
 #if LMDB || SQLite
+    /// A cursor's current row. It is valid until the cursor advances.
+    package typealias CursorRow = (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)
+
     /// The overlay's side of a cursor that merges it with the order of the file; at equal keys the overlay is newer.
+    ///
+    /// The methods that run for each row are `mutating`. Otherwise each call would copy the walk and retain its arrays.
     package struct OverlayWalk {
         /// Who has the next row.
         enum Turn {
@@ -12,8 +17,9 @@
         /// One layer of the overlay, and where the walk stands in it.
         private struct Layer {
             let rows: RowOverlay
-            /// `nil`: at its end.
-            private(set) var position: RowOverlay.Position?
+            private var position: RowOverlay.Position?
+            /// `nil` at the end.
+            private(set) var entry: RowOverlay.Entry?
 
             init(_ rows: RowOverlay, lower: [UInt8], upper: [UInt8]?, reverse: Bool) {
                 self.rows = rows
@@ -24,17 +30,12 @@
             }
 
             mutating func advance(reverse: Bool) {
-                guard let position else { return }
+                guard let position, entry != nil else { return }
                 go(to: reverse ? rows.position(before: position) : rows.position(after: position))
             }
 
             private mutating func go(to next: RowOverlay.Position?) {
-                position = next.flatMap { rows.holds($0) ? $0 : nil }
-            }
-
-            /// `nil`: at its end.
-            func show<Result>(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) -> Result?) -> Result? {
-                position.flatMap { rows.show($0, body) }
+                (position, entry) = (next, next.flatMap { rows.entry(at: $0) })
             }
         }
 
@@ -44,6 +45,7 @@
         private var older: Layer
         /// Which of them has the next row.
         private var isAtNewer = true
+        private var entry: RowOverlay.Entry?
         private let compactor: OverlayCompactor?
         private var skipped: Int = 0
         private let lower: [UInt8]
@@ -52,14 +54,14 @@
         private let contents: CursorContents
 
         package init(
-            _ overlay: Overlay, _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool,
+            _ overlay: OverlayView, _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool,
             _ contents: CursorContents
         ) {
             let layers = overlay.layers(of: family)
-            newer = Layer(layers.newer, lower: lower, upper: upper, reverse: reverse)
-            older = Layer(layers.older, lower: lower, upper: upper, reverse: reverse)
-            isEmpty = newer.position == nil && older.position == nil
-            self.contents = contents
+            let newer = Layer(layers.newer, lower: lower, upper: upper, reverse: reverse)
+            let older = Layer(layers.older, lower: lower, upper: upper, reverse: reverse)
+            isEmpty = newer.entry == nil && older.entry == nil
+            (self.newer, self.older, self.contents) = (newer, older, contents)
             compactor = overlay.compactor
             self.lower = lower
             self.upper = upper
@@ -68,38 +70,36 @@
         }
 
         private mutating func choose() {
-            guard let order = newer.show({ key, _ in older.show { other, _ in compareKeys(key, other) } }) else {
-                return isAtNewer = newer.position != nil
+            defer { entry = isAtNewer ? newer.entry : older.entry }
+            guard let key = newer.entry?.key, let other = older.entry?.key else {
+                return isAtNewer = newer.entry != nil
             }
+            let order = compareKeys(key, other)
             if order == 0 { older.advance(reverse: reverse) }
             isAtNewer = order == 0 || (order > 0) == reverse
         }
 
-        private func show<Result>(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) -> Result?) -> Result? {
-            isAtNewer ? newer.show(body) : older.show(body)
-        }
-
         /// Is a key behind the bounds, in the direction of the cursor?
-        func isOver(_ key: UnsafeRawBufferPointer) -> Bool {
+        @inline(__always)
+        mutating func isOver(_ key: UnsafeRawBufferPointer) -> Bool {
             if reverse { return compareKeys(lower, key) > 0 }
             guard let upper else { return false }
             return compareKeys(upper, key) <= 0
         }
 
         /// - Parameter fileKey: where the file's cursor stands; `nil` at its end.
-        func turn(_ fileKey: UnsafeRawBufferPointer?) -> Turn {
-            show { key, _ in
-                let order = fileKey.map { compareKeys(key, $0) } ?? (reverse ? 1 : -1)
-                if order != 0, (order > 0) != reverse { return .file }
-                return isOver(key) ? .end : .overlay(hidesFile: order == 0)
-            } ?? .file
+        @inline(never)
+        mutating func turn(_ fileKey: UnsafeRawBufferPointer?) -> Turn {
+            guard let key = entry?.key else { return .file }
+            let order = fileKey.map { compareKeys(key, $0) } ?? (reverse ? 1 : -1)
+            if order != 0, (order > 0) != reverse { return .file }
+            return isOver(key) ? .end : .overlay(hidesFile: order == 0)
         }
 
-        /// Shows the overlay's row, after it was its turn, and goes on behind it; `nil` for a deleted one.
-        package mutating func take<Result>(_ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result)
-            -> Result?
-        {
-            let shown: Result? = show { key, value in value.map { body(key, contents == .pairs ? $0 : .noValue) } }
+        /// Returns the overlay's next row and advances. Returns `nil` for a deleted row.
+        package mutating func take() -> CursorRow? {
+            guard let (key, value) = entry else { return nil }
+            let shown: CursorRow? = value.map { [contents] in (key, contents == .pairs ? $0 : .noValue) }
             if isAtNewer { newer.advance(reverse: reverse) } else { older.advance(reverse: reverse) }
             choose()
             if shown == nil {

@@ -4,10 +4,8 @@
     internal import Darwin
 #endif
 
-/// Takes the records of one family, in the order of their keys, into an engine that holds nothing of it yet.
-///
-/// The way in which an engine takes sorted records fastest: the portable chunk and the native forms both end here.
-protocol FamilyLoader: AnyObject {
+/// An engine's bulk loader. One thread passes it the rows of an empty family in key order.
+public protocol FamilyLoader: AnyObject {
     func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError)
     /// All records have come and are what the manifest says: makes them durable.
     func finish() throws(EngineError)
@@ -63,15 +61,22 @@ struct FamilyTally {
 }
 
 /// Export and import of a family as portable chunks, one to a file: what every engine can do.
-enum PortableExport {
+public enum PortableExport {
     /// A file holds about this much; a record larger than that has a file to itself.
     static let chunkBytesMax = 1 << 20
 
+    /// Writes the family into `directory` in ``ChunkFormat/portable``.
+    public static func write(_ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String)
+        throws(EngineError) -> FamilyManifest
+    {
+        try write(family, from: snapshot, to: directory, beside: LoadPace())
+    }
+
     /// - Parameter pace: knows whether others write to this disk (`passingBytesMax`).
     static func write(
-        _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String, beside pace: LoadPace? = nil
+        _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String, beside pace: LoadPace
     ) throws(EngineError) -> FamilyManifest {
-        let needsSync = (pace ?? LoadPace()).exportSyncRule()
+        let needsSync = pace.exportSyncRule()
         return try split(family, of: snapshot) { (chunk) throws(EngineError) in
             try writeFile("\(directory)/\(chunk.name)", chunk.bytes, sync: needsSync(chunk.rowBytesSoFar))
         }
@@ -111,7 +116,7 @@ enum PortableExport {
 
     /// Each file is verified before the first of its records is loaded, and the whole after the last; a family that
     /// turns out wrong is left empty.
-    static func load(
+    public static func load(
         _ manifest: FamilyManifest, from directory: String, with loader: any FamilyLoader
     ) throws(EngineError) {
         var tally = FamilyTally()
@@ -139,9 +144,8 @@ enum PortableExport {
 }
 
 extension StorageEngine {
-    /// What every engine asks before it loads a family: a form that it knows, a manifest as it was written, and a family
-    /// that exists and is empty.
-    func checkLoadable(
+    /// Call it first in `ingest`. Throws unless the format is supported, the manifest is intact and the family is empty.
+    public func checkLoadable(
         _ manifest: FamilyManifest, from directory: String, into family: FamilyID
     ) throws(EngineError) {
         guard capabilities.formats.contains(manifest.format) else {

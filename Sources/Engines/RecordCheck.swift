@@ -1,3 +1,5 @@
+internal import FlotillaCChecksum
+
 /// The checksum of a record in an engine that has none of its own: CRC-32C over the key's length, key and value.
 ///
 /// It covers the key too, so that a value which lands under another key is found out.
@@ -5,7 +7,7 @@ package enum RecordCheck {
     package static let bytes = 4
 
     package static func checksum(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> UInt32 {
-        crc32c(value, continuing: crc32c(key, continuing: UInt32(truncatingIfNeeded: key.count)))
+        flotilla_record_crc32c(key.baseAddress, key.count, value.baseAddress, value.count)
     }
 
     /// Writes the value and, behind it, its checksum.
@@ -17,6 +19,7 @@ package enum RecordCheck {
     }
 
     /// The value of a sealed record, or nothing if it is damaged.
+    @inline(__always)
     package static func open(_ key: UnsafeRawBufferPointer, _ sealed: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer?
     {
         guard sealed.count >= bytes else { return nil }

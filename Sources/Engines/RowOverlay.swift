@@ -1,9 +1,8 @@
 #if LMDB || SQLite
     /// The rows of one family that are not in their places, in order. Every snapshot has a copy.
     ///
-    /// Keys and values stay where the batches have them; a row is only their place, so that taking a batch in and
-    /// writing it out allocates nothing for each row. A row that is written again leaves its old bytes behind until
-    /// no row is left among them (`shed`).
+    /// Keys and values are appended to buffers that all copies share, so a write beside a snapshot copies only one run
+    /// of the index. Only one thread at a time may write to any of the copies. `shed` frees overwritten rows.
     package struct RowOverlay: Sendable {
         /// One written or deleted key.
         struct Row: Sendable {
@@ -14,15 +13,34 @@
             fileprivate var keyCount: UInt32
             /// -1: deleted.
             fileprivate var valueCount: Int32
-
-            fileprivate var keyRange: Range<Int> { Int(offset)..<Int(offset) + Int(keyCount) }
         }
         fileprivate typealias Prefix = (UInt64, UInt64)
         typealias Position = SortedRuns<Row>.Position
 
-        private var chunks: [[UInt8]] = []
-        /// For each of them the batch or segment that it came with, ascending.
-        private var tags: [UInt64] = []
+        /// A deleted row has no value. The bytes are valid as long as the overlay.
+        typealias Entry = (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
+
+        /// Bytes below `used` never change.
+        private final class Buffer {
+            let bytes: UnsafeMutableRawBufferPointer
+            var used: Int = 0
+
+            init(capacity: Int) { bytes = .allocate(byteCount: capacity, alignment: 1) }
+            deinit { bytes.deallocate() }
+        }
+
+        private struct Chunk: @unchecked Sendable {
+            let buffer: Buffer
+            /// The buffer's bytes, so that readers do not contend for its reference count.
+            let bytes: UnsafeRawBufferPointer
+            /// The journal segment of its rows. Tags ascend.
+            let tag: UInt64
+        }
+
+        /// The sizes of buffers that hold several rows.
+        private static let (bufferBytesMin, bufferBytesMax): (Int, Int) = (1 << 10, 64 << 10)
+
+        private var chunks: [Chunk] = []
         private var rows = SortedRuns<Row>()
         /// What all keys begin with: those of one family often share much.
         private var start: [UInt8] = []
@@ -30,44 +48,55 @@
         var isEmpty: Bool { rows.isEmpty }
         var count: Int { rows.runs.reduce(0) { $0 + $1.count } }
         /// About the memory that it takes.
-        var bytes: Int { chunks.reduce(count * MemoryLayout<Row>.stride) { $0 + $1.count } }
-        var firstTag: UInt64? { tags.first }
+        var bytes: Int { chunks.reduce(count * MemoryLayout<Row>.stride) { $0 + $1.bytes.count } }
+        var firstTag: UInt64? { chunks.first?.tag }
 
-        /// A put or delete of the batch with these bytes.
-        mutating func set(_ operation: WriteBatch.Operation, in bytes: [UInt8], tag: UInt64) {
-            if tags.last != tag { hold(bytes, tag: tag) }
-            set(
-                offset: operation.offset, keyCount: operation.keyCount,
-                valueCount: operation.kind == .put ? operation.valueCount : nil)
+        /// Copies a put, or a delete if `value` is `nil`.
+        mutating func set(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) {
+            let (size, used) = (key.count + (value?.count ?? 0), chunks.last?.buffer.used ?? 0)
+            if used + size > chunks.last?.bytes.count ?? 0 {
+                let grown = min(max(2 * used, Self.bufferBytesMin), Self.bufferBytesMax)
+                addChunk(capacity: max(1, grown / size) * size, tag: 0)
+            }
+            let offset = append(key)
+            if let value { append(value) }
+            set(offset: offset, keyCount: key.count, valueCount: value?.count)
         }
 
-        /// Rows that lie one behind the other; deleted ones have no value.
+        /// Copies consecutive rows of a journal segment. Deleted ones have no value.
         mutating func add(_ bytes: [UInt8], sizes: [(key: Int, value: Int?)], tag: UInt64) {
-            hold(bytes, tag: tag)
-            var offset = 0
+            addChunk(capacity: bytes.count, tag: tag)
+            var offset = bytes.withUnsafeBytes { append($0) }
             for (key, value) in sizes {
                 set(offset: offset, keyCount: key, valueCount: value)
                 offset += key + (value ?? 0)
             }
         }
 
-        private mutating func hold(_ bytes: [UInt8], tag: UInt64) {
-            chunks.append(bytes)
-            tags.append(tag)
+        private mutating func addChunk(capacity: Int, tag: UInt64) {
+            let buffer = Buffer(capacity: capacity)
+            chunks.append(Chunk(buffer: buffer, bytes: UnsafeRawBufferPointer(buffer.bytes), tag: tag))
         }
 
-        /// A key that lies at `offset` of the bytes held last, and behind it its value; deleted without one.
+        /// Returns the offset of the copy in the last chunk.
+        @discardableResult
+        private func append(_ bytes: UnsafeRawBufferPointer) -> Int {
+            let buffer = chunks[chunks.count - 1].buffer
+            let offset = buffer.used
+            UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[offset...]).copyMemory(from: bytes)
+            buffer.used = offset + bytes.count
+            return offset
+        }
+
+        /// Indexes the row at `offset` of the last chunk.
         private mutating func set(offset: Int, keyCount: Int, valueCount: Int?) {
             var row = Row(
                 prefix: (0, 0), chunk: UInt32(chunks.count - 1), offset: UInt32(offset), keyCount: UInt32(keyCount),
                 valueCount: valueCount.map { Int32($0) } ?? -1)
-            let chunk = chunks[chunks.count - 1]
-            let (position, isFound) = chunk.withUnsafeBytes { bytes in
-                let key = UnsafeRawBufferPointer(rebasing: bytes[row.keyRange])
-                share(key)
-                row.prefix = Self.prefix(of: key, behind: start.count)
-                return search(key, isStarted: true)
-            }
+            let key = Self.entry(row, in: chunks).key
+            share(key)
+            row.prefix = Self.prefix(of: key, behind: start.count)
+            let (position, isFound) = search(key, isStarted: true)
             if isFound { rows[position] = row } else { rows.insert(row, at: position) }
         }
 
@@ -79,11 +108,7 @@
             } else if !isStarted(key) {
                 start.removeLast(start.count - zip(start, key).prefix { $0 == $1 }.count)
                 let (chunks, count) = (chunks, start.count)
-                rows.updateAll { row in
-                    row.prefix = chunks[Int(row.chunk)].withUnsafeBytes {
-                        Self.prefix(of: UnsafeRawBufferPointer(rebasing: $0[row.keyRange]), behind: count)
-                    }
-                }
+                rows.updateAll { $0.prefix = Self.prefix(of: Self.entry($0, in: chunks).key, behind: count) }
             }
         }
 
@@ -108,7 +133,7 @@
             let used = numbers.indices.filter { numbers[$0] == 0 }
             guard used.count < chunks.count else { return }
             for (new, old) in used.enumerated() { numbers[old] = UInt32(new) }
-            (chunks, tags) = (used.map { chunks[$0] }, used.map { tags[$0] })
+            chunks = used.map { chunks[$0] }
             rows.updateAll { $0.chunk = numbers[Int($0.chunk)] }
         }
 
@@ -124,14 +149,9 @@
             _ key: UnsafeRawBufferPointer, isStarted: Bool
         ) -> (position: Position, isFound: Bool) {
             let prefix = isStarted ? Self.prefix(of: key, behind: start.count) : (0, 0)
-            // Through a pointer: looking at a chunk would otherwise hold on to each one that it passes.
-            return chunks.withUnsafeBufferPointer { chunks in
-                rows.search { row in
-                    if isStarted, row.prefix != prefix { return row.prefix < prefix ? -1 : 1 }
-                    return chunks[Int(row.chunk)].withUnsafeBytes { bytes in
-                        compareKeys(UnsafeRawBufferPointer(rebasing: bytes[row.keyRange]), key)
-                    }
-                }
+            return rows.search { row in
+                if isStarted, row.prefix != prefix { return row.prefix < prefix ? -1 : 1 }
+                return compareKeys(Self.entry(row, in: chunks).key, key)
             }
         }
 
@@ -165,13 +185,19 @@
         private func show<Result>(
             _ row: Row, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer?) -> Result
         ) -> Result {
-            chunks[Int(row.chunk)].withUnsafeBytes { bytes in
-                let keyRange = row.keyRange
-                let key = UnsafeRawBufferPointer(rebasing: bytes[keyRange])
-                guard row.valueCount >= 0 else { return body(key, nil) }
-                let valueRange = keyRange.upperBound..<keyRange.upperBound + Int(row.valueCount)
-                return body(key, UnsafeRawBufferPointer(rebasing: bytes[valueRange]))
-            }
+            let (key, value) = Self.entry(row, in: chunks)
+            return withExtendedLifetime(chunks) { body(key, value) }
+        }
+
+        /// `nil` at the end.
+        func entry(at position: Position) -> Entry? { holds(position) ? Self.entry(rows[position], in: chunks) : nil }
+
+        @inline(__always)
+        private static func entry(_ row: Row, in chunks: [Chunk]) -> Entry {
+            let (bytes, keyEnd) = (chunks[Int(row.chunk)].bytes, Int(row.offset) + Int(row.keyCount))
+            let key = UnsafeRawBufferPointer(rebasing: bytes[Int(row.offset)..<keyEnd])
+            guard row.valueCount >= 0 else { return (key, nil) }
+            return (key, UnsafeRawBufferPointer(rebasing: bytes[keyEnd..<keyEnd + Int(row.valueCount)]))
         }
 
         package enum Found: Equatable { case absent, deleted, value([UInt8]) }

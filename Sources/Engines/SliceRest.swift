@@ -1,7 +1,7 @@
 internal import Glibc
 
 /// How long bulk work pauses between its slices, to leave the processor and the engine to clients.
-package enum SliceRest: Sendable {
+public enum SliceRest: Sendable {
     case none
     /// Half as long as the slice.
     case short
@@ -9,7 +9,7 @@ package enum SliceRest: Sendable {
     case long
 
     /// The pause is limited, so that the work also ends on a slow disk.
-    package func duration(after slice: Duration, isCrowded: Bool = false) -> Duration {
+    public func duration(after slice: Duration, isCrowded: Bool = false) -> Duration {
         switch self {
         case .none: .zero
         case .short: min(slice / 2, .milliseconds(50))
@@ -18,7 +18,7 @@ package enum SliceRest: Sendable {
     }
 
     /// Blocks the thread, which must hold no lock.
-    package func take(after slice: Duration, isCrowded: Bool = false) {
+    public func take(after slice: Duration, isCrowded: Bool = false) {
         if self != .none { usleep(UInt32(duration(after: slice, isCrowded: isCrowded) / .microseconds(1))) }
     }
 

@@ -1,71 +1,86 @@
-/// One open storage directory: ordered families of byte keys, written atomically across families.
+/// An open storage directory: ordered column families of byte keys, written atomically across families.
 ///
-/// Contract of concurrency. One thread writes: `write`, `createFamily`, `dropFamily` and `ingest` never
-/// run at the same time as each other (engines hold a lock, so that a mistake is slow rather than fatal).
-/// `snapshot`, `export`, `checkpoint` and the questions may come from any thread at any time. A snapshot
-/// belongs to one thread at a time; it may move between threads.
+/// An engine implements `name`, `directory`, `families`, `createFamily`, `dropFamily`, `write`, `snapshot` and `close`.
+/// The other requirements have defaults.
 ///
-/// What an engine shows once it is open is durable: a process that was killed leaves writes in the system's cache, and
-/// whoever finds them there goes on as if they were on the disk.
+/// **Threads.** Any thread may call any method, and every method may block. The engine serializes `write`,
+/// `createFamily`, `dropFamily` and `reclaim` with a lock. `snapshot` and reads must not wait for a write's fsync.
 ///
-/// Keys compare as unsigned bytes. An empty value is a value; an absent key is `nil`. An empty key is
-/// refused. A key has at most `EngineLimits.keyBytesMax` bytes.
+/// **Data.** Keys compare as unsigned bytes, and are never empty. An empty value differs from an absent key. All data
+/// that is visible after opening must be durable. Damaged data must throw `corruption`, and never be returned.
 ///
-/// A failed write or sync poisons the engine: every later call throws `EngineError.poisoned`. `noSpace`
-/// and `busy` leave it as it was, with nothing of the batch written.
+/// **Errors.** After `noSpace`, `busy` or a validation error, nothing was written and the engine stays usable. After
+/// any other failed write or sync, later writes throw `poisoned`: a failed fsync may have lost earlier data.
 public protocol StorageEngine: AnyObject, Sendable {
+    /// The name in the engine's ``EngineDescriptor``.
+    var name: EngineName { get }
+    /// The built-in engine. For all others the default is `memory`, which Flotilla neither stores nor acts on.
+    @available(*, deprecated, message: "Use name.")
     var kind: EngineKind { get }
+    /// The directory that was opened. The default `statistics()` measures it, and reports 0 bytes for `nil`.
+    var directory: String? { get }
+    /// Constant while the engine is open. The default offers only the portable format.
     var capabilities: EngineCapabilities { get }
 
-    /// The families that exist, in order.
+    /// The existing families, in ascending order.
     func families() throws(EngineError) -> [FamilyID]
-    /// Creates an empty family; does nothing if it exists. Durable when it returns.
+    /// Creates an empty family, or does nothing if it exists. Durable when it returns.
     func createFamily(_ family: FamilyID) throws(EngineError)
-    /// Removes a family and all that it holds; does nothing if it is missing. Durable when it returns, and takes
-    /// as long for a large family as for a small one. Snapshots that are open keep reading it.
+    /// Removes a family and its rows, or does nothing if it is missing. Durable when it returns.
+    ///
+    /// It takes constant time; `reclaim` may free the space later. Open snapshots keep reading the family.
     func dropFamily(_ family: FamilyID) throws(EngineError)
-    /// Gives back a slice of the space of dropped families, small enough that a writer who waits for it hardly
-    /// notices. True while there is more to give back; false where the engine does it by itself. Call it from a
-    /// thread that may block, until it answers false.
+    /// Frees some space of dropped families, including those dropped before the engine was opened.
+    ///
+    /// It delays writes for a few milliseconds at most. Returns true while more is left. The default returns false.
     func reclaim() throws(EngineError) -> Bool
 
-    /// Applies the batch, all or nothing. Throws `familyMissing` or `tooLarge` before anything is written.
+    /// Applies the operations in order, all or none, also across a crash. Any durability may be treated as `synced`.
+    ///
+    /// Throws the errors of ``WriteBatch/validate(_:)`` before it writes anything.
     func write(_ batch: WriteBatch, durability: Durability) throws(EngineError)
 
-    /// A consistent view over all families, of every write that has returned.
+    /// A consistent view of all families that includes every write that has returned. Most reads take one.
     func snapshot() throws(EngineError) -> any ReadSnapshot
 
-    /// Writes the family, as `snapshot` sees it, into files in `directory` (which exists and is empty).
-    /// `format` is one of `capabilities.formats`.
+    /// Writes the family, as `snapshot` sees it, into files in `directory`, which exists and is empty.
+    ///
+    /// Throws `unsupported` unless `format` is in `capabilities.formats`. The snapshot may be a wrapper of the engine's
+    /// own. The default uses ``PortableExport``.
     func export(
         _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
     ) throws(EngineError) -> FamilyManifest
-    /// Loads exported files into a family that exists and is empty, all or nothing; verifies counts,
-    /// checksums and content hash. May use up the files in `directory`. Durable when it returns. Other writers get
-    /// their turn meanwhile; nobody may write to this family.
+    /// Loads exported files into an existing empty family. Durable when it returns. It may consume native files.
+    ///
+    /// Throws `corruption` if counts, checksums or the content hash differ, and leaves the family empty after any error.
+    /// Writes to other families continue meanwhile. The default writes ordinary batches.
     func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError)
 
-    /// Copies the whole engine, in its own form, into `directory` (which doesn't exist yet): a state that contains
-    /// every write that had returned. Durable when it returns, and marked by a file `COPY`.
+    /// Copies the engine into a new `directory`, with every write that has returned. Durable when it returns.
+    ///
+    /// It calls ``markCopy(_:)``. The default copies all rows into a second instance of the registered engine; no
+    /// family may be created or dropped meanwhile.
     func checkpoint(to directory: String) throws(EngineError)
 
+    /// Estimates a family's size, or throws `familyMissing`. Status requests call it for every shard.
+    ///
+    /// The default scans the family, and caches the result of a long scan. Replace it for stores of more than about
+    /// 100 MiB, whose scans would delay status requests.
     func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics
+    /// Reports the disk space in use. Servers call it several times per second.
     func statistics() throws(EngineError) -> EngineStatistics
 
-    /// Grows while a write gets on, in an engine whose writes may take long: whoever waits for one knows by this that the disk
-    /// doesn't stand still.
+    /// A counter that grows during a long write, so that the disk does not count as stalled. It must not block.
     var workDone: UInt64 { get }
 
-    /// Makes every buffered batch durable.
+    /// Makes every earlier batch durable. The default writes an empty synced batch.
     func sync() throws(EngineError)
-    /// Gives space back where the engine can do so at once (tools, and a node that is short of room; never needed for correctness).
+    /// Frees the space of deleted rows while reads and writes continue. The default does nothing.
     func compact() throws(EngineError)
-    /// Makes everything durable and releases the directory. Further calls throw `closed`.
+    /// Makes everything durable, and releases the directory once the last snapshot is gone.
+    ///
+    /// Closing again does nothing. Other calls then throw `closed`.
     func close() throws(EngineError)
-}
-
-extension StorageEngine {
-    public var workDone: UInt64 { 0 }
 }
 
 /// Reads from one consistent state.
@@ -86,8 +101,11 @@ public protocol ReadView: AnyObject {
     func cursor(_ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool) throws(EngineError) -> any Cursor
 }
 
-/// A read view that holds resources of its engine until it is closed (also by deinit).
+/// A read view that holds resources of its engine until it is closed or released.
+///
+/// One thread uses it at a time, and it may move between threads. It stays readable after its engine is closed.
 public protocol ReadSnapshot: ReadView, Sendable {
+    /// Later reads throw `closed`. Closing again does nothing.
     func close()
 }
 
@@ -101,10 +119,12 @@ public enum CursorContents: Sendable {
 
 extension UnsafeRawBufferPointer {
     /// What a cursor over keys shows in the place of a value.
-    package static var noValue: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
+    public static var noValue: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
-/// A position in a sorted run of keys. Not sendable; use it before its snapshot closes.
+/// A position in a key range. Cursors are independent of each other, and an exhausted one stays exhausted.
+///
+/// It is used only while its snapshot is open, but may be released later.
 public protocol Cursor: AnyObject {
     /// Bytes of values that the engine has read of its files for what was shown so far: also those that a cursor over keys
     /// has to read with their keys.

@@ -234,17 +234,10 @@ public struct WriteBatch: Sendable {
         if let failure { throw failure }
     }
 
-    /// The bytes for somebody who keeps them: as they are, or, where they lie in much more room than they need, a copy.
-    /// A batch that is filled over and over has the room of its largest filling, and would lose it each time.
-    package var keepableBytes: [UInt8] {
-        bytes.capacity <= 2 * bytes.count + 64 ? bytes : bytes.withUnsafeBufferPointer { Array($0) }
-    }
-
     /// About what an engine needs to keep the operations that needn't be on disk.
     func waitingBytes(_ durability: Durability) -> Int {
         switch durability {
         case .buffered: byteCount + 64 * count
-        // The bytes are kept whole.
         case .logged: operations.contains(where: \.mayLag) ? byteCount + 64 * count : 0
         case .synced: 0
         }
@@ -253,8 +246,8 @@ public struct WriteBatch: Sendable {
     /// No range deletes.
     var isPointwise: Bool { operations.allSatisfy(\.isPointwise) }
 
-    /// Refuses what no engine may be given: empty or oversized keys, oversized values, families that don't exist.
-    func validate(_ exists: (FamilyID) -> Bool) throws(EngineError) {
+    /// Throws `familyMissing`, `tooLarge` beyond ``EngineLimits``, or `unsupported` for an empty key.
+    public func validate(_ exists: (FamilyID) -> Bool) throws(EngineError) {
         var known: FamilyID?
         for operation in operations {
             // Runs of one family are the rule; asking once for each run keeps this off the profile.

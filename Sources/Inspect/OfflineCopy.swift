@@ -22,7 +22,7 @@ public enum OfflineCopy {
             throw .mismatch("\(path) was converted to \(place); copy that directory")
         }
         return try make(copy, from: source) { (path) throws(EngineError) in
-            let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: source.identity.engine)
+            let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: source.identity.engineName)
             // Writing, although no row changes: RocksDB makes checkpoints only of what it has open for writing.
             let engine = try source.openEngine()
             try engine.checkpoint(to: target.enginePath)
@@ -71,13 +71,13 @@ public enum OfflineCopy {
     ///
     /// Family by family as portable chunks, each read back from the new engine and compared by its content hash.
     public static func convert(
-        from path: String, to other: String, engine kind: EngineKind, progress: (Progress) -> Void = { _ in }
+        from path: String, to other: String, engine kind: EngineName, progress: (Progress) -> Void = { _ in }
     ) throws(EngineError) -> (identity: DirectoryIdentity, copied: Progress) {
         try checkIsOutside(other, path)
         let source = try openSource(path)
         if let place = source.identity.movedTo {
             // The crash that left it so came between two renames: the new directory is complete.
-            guard let moved = try NodeDirectory.identity(at: place), moved.isCopy == true, moved.engine == kind,
+            guard let moved = try NodeDirectory.identity(at: place), moved.isCopy == true, moved.engineName == kind,
                 moved.incarnation == source.identity.incarnation
             else {
                 throw .mismatch("\(path) was converted to \(place); convert that directory")
@@ -86,7 +86,7 @@ public enum OfflineCopy {
             try transferIdentity(from: source, to: target)
             return (target.identity, Progress())
         }
-        guard kind != source.identity.engine else {
+        guard kind != source.identity.engineName else {
             throw .mismatch("\(path) is on \(kind) already; choose another engine")
         }
         guard kind != .memory else { throw .mismatch("the memory engine has no directory; choose another engine") }
@@ -106,7 +106,7 @@ public enum OfflineCopy {
     private static func copy(
         _ source: NodeDirectory, _ target: NodeDirectory, _ progress: (Progress) -> Void
     ) throws(EngineError) -> Progress {
-        let from = try source.identity.engine.openCheckingPages(source.enginePath)
+        let from = try source.identity.engineName.openCheckingPages(source.enginePath)
         let to = try target.makeEngine()
         let view = try from.snapshot()
         defer { view.close() }

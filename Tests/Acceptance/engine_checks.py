@@ -218,6 +218,22 @@ def the_engine_benchmark_runs(engine):
 BRIEF_BENCHMARK: list[str] = ["bench", "engines", "--batch=4", "--rounds=2", "--seconds=0.01"]
 
 
+@check(["all"], slow="it starts a host for each engine")
+def engine_benchmark_ranks_hosts_and_compacted_files(engine: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="flotilla-accept-") as place:
+        def summary(*flags: str) -> dict[str, list[float]]:
+            code, out, err = flotilla("bench", "engines", "--rounds=1", f"--directory={place}", "-w", "json", *flags)
+            require(code == 0 and not os.listdir(place), f"exit {code}, or files remain: {err}")
+            return {row["measure"]: [entry["estimate"]["value"] for entry in row["ranking"]["entries"]]
+                    for row in json.loads(out)["summary"]}
+
+        # The rows take 2.6 MiB.
+        sizes = summary("--work=get", "--keys=10000", "--seconds=0.01")["Disk space"]
+        require(len(sizes) == 3 and max(sizes) < 3.5, f"not compacted: {sizes}")
+        ranked = summary("--cluster", "--work=ycsb-a", "--keys=1000", "--seconds=0.5", "--threads=2")
+        require(len(ranked["Mixed throughput"]) == len(ranked["Mixed p99"]) == 3, f"{ranked}")
+
+
 def file_contents(directory: Path) -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
@@ -234,7 +250,7 @@ def engine_benchmark_reports_on_a_backup(engine: str) -> None:
         code, out, err = flotilla(
             *run, "--work=get,get-cold,transfer,log-apply,read-while-writing,ycsb-a,queue", "--cache-size=32",
             f"--baseline={baseline}", f"--html={page}")
-        require(code == 0 and out.startswith("RESULT") and not work.exists(), f"exit {code}: {out}{err}")
+        require(code == 0 and re.search("^RESULT", out, re.M) and not work.exists(), f"exit {code}: {out}{err}")
         require("differs in cache: 256 MiB, now 32 MiB" in err, f"no warning about the baseline: {err}")
         with pages()[0].Browser() as browser:
             browser.navigate(page.as_uri())

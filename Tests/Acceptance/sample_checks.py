@@ -24,23 +24,32 @@ def run(*command: str | Path) -> None:
     require(done.returncode == 0, f"{command[0]}: exit {done.returncode}:\n{done.stdout[-4000:]}")
 
 
-def compile_sample(sample: Path, directory: str) -> Path:
-    build = Path(built("flotilla")).parents[1].joinpath("cache/release").resolve()
+def build_directory() -> Path:
+    return Path(built("flotilla")).parents[1].joinpath("cache/release").resolve()
+
+
+def swiftc(*arguments: str | Path) -> None:
+    build = build_directory()
     scratch = build.parents[1]
     module_maps = [
         *Path(ROOT).glob("Sources/**/module.modulemap"),
         *scratch.glob("checkouts/*/Sources/**/include/module.modulemap"),
         *(path for path in build.glob("*.build/module.modulemap") if not path.parent.name.endswith("-tool.build")),
     ]
-    objects = [
-        path for path in shlex.split((build / "flotilla.product/Objects.LinkFileList").read_text())
-        if Path(path).parent.name not in ("flotilla.build", "FlotillaCProcess.build")]
-    objects += map(str, build.glob("EngineConformance.build/*.swift.o"))
-    program = Path(directory, sample.name)
     run("swiftc", "-swift-version", "6", "-parse-as-library", "-whole-module-optimization", "-suppress-warnings",
         "-I", build / "Modules", *(word for path in module_maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
-        *sample.glob("*.swift"), *objects, "-lrocksdb", "-lstdc++", "-llua5.1", "-llua5.1-cjson", "-llua5.1-bitop",
-        "-lcrypto", "-Xlinker", "--strip-debug", "-o", program)
+        *arguments)
+
+
+def compile_sample(sample: Path, directory: str, *arguments: str | Path) -> Path:
+    build = build_directory()
+    objects = [
+        path for path in shlex.split((build / "flotilla.product/Objects.LinkFileList").read_text())
+        if Path(path).parent.name != "flotilla.build"]
+    objects += map(str, build.glob("EngineConformance.build/*.swift.o"))
+    program = Path(directory, sample.name)
+    swiftc(*sample.glob("*.swift"), *arguments, *objects, "-lrocksdb", "-lstdc++", "-llua5.1", "-llua5.1-cjson",
+           "-llua5.1-bitop", "-lcrypto", "-Xlinker", "--strip-debug", "-o", program)
     return program
 
 

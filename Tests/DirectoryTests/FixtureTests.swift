@@ -27,8 +27,8 @@ import Testing
 
     // MARK: - Directories
 
-    @Test(arguments: EngineKind.durable, ["controller", "group"])
-    func aNodeDirectoryHoldsWhatWasPutIntoIt(kind: EngineKind, role: String) throws {
+    @Test(arguments: EngineName.durable, ["controller", "group"])
+    func aNodeDirectoryHoldsWhatWasPutIntoIt(kind: EngineName, role: String) throws {
         try withTemporaryDirectory { root in
             let name = "node-directory-2/\(kind)-\(role)"
             try FixtureStore.unpack("\(name).tar.gz", into: "\(root)/node")
@@ -70,9 +70,9 @@ import Testing
     @Test func aSyncMarkIsBelieved() throws {
         try withTemporaryDirectory { root in
             try FixtureStore.write(try FixtureStore.bytes("sync-mark-1/SYNCED"), root, "engine/SYNCED")
-            #expect(throws: EngineError.self) { _ = try EngineKind.lmdb.open("\(root)/engine") }
+            #expect(throws: EngineError.self) { _ = try EngineName.lmdb.open("\(root)/engine") }
             try FixtureStore.write([UInt8](repeating: 0, count: 24), root, "engine/SYNCED")
-            try EngineKind.lmdb.open("\(root)/engine").close()
+            try EngineName.lmdb.open("\(root)/engine").close()
         }
     }
 
@@ -92,7 +92,7 @@ import Testing
         let manifest = try FixtureStore.decode(FamilyManifest.self, "exported-family-1/\(format).json")
         #expect(manifest.format == format)
         let expected = try FixtureStore.text("exported-family-1/rows.txt").split(separator: "\n").map(String.init)
-        for kind in EngineKind.durable {
+        for kind in EngineName.durable {
             try withTemporaryDirectory { root in
                 try FileManager.default.createDirectory(atPath: "\(root)/engine", withIntermediateDirectories: true)
                 let engine = try kind.open("\(root)/engine")
@@ -171,7 +171,7 @@ struct RecordFile: Sendable, CustomTestStringConvertible {
         return [("fresh", fresh), ("member", member), ("copy", copy), ("moved", moved)]
     }()
 
-    static let forms: [(format: String, engine: EngineKind)] = [
+    static let forms: [(format: String, engine: EngineName)] = [
         (ChunkFormat.portable, .lmdb), (ChunkFormat.rocksdb, .rocksdb), (ChunkFormat.sqlite, .sqlite),
     ]
 
@@ -203,7 +203,7 @@ struct RecordFile: Sendable, CustomTestStringConvertible {
         try withTemporaryDirectory { try makeFamilies($0, root) }
         try withTemporaryDirectory { scratch in
             try FileManager.default.createDirectory(atPath: "\(scratch)/engine", withIntermediateDirectories: true)
-            let engine = try EngineKind.lmdb.open("\(scratch)/engine")
+            let engine = try EngineName.lmdb.open("\(scratch)/engine")
             try engine.createFamily(FamilyID(7))
             try engine.close()
             let mark = try Data(contentsOf: URL(fileURLWithPath: "\(scratch)/engine/SYNCED"))
@@ -212,7 +212,7 @@ struct RecordFile: Sendable, CustomTestStringConvertible {
     }
 
     private func makeNodes(_ scratch: String, _ root: String) throws {
-        for kind in EngineKind.durable {
+        for kind in EngineName.durable {
             for role in ["controller", "group"] {
                 let name = "\(kind)-\(role)"
                 let path = "\(scratch)/\(name)"

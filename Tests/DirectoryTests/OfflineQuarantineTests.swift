@@ -9,7 +9,7 @@ import Testing
 /// Offline tools on a replica that stopped before its repair.
 @Suite struct OfflineQuarantineTests {
     private func withQuarantine(
-        _ kind: EngineKind, _ scope: CheckScope = .shard(0), _ body: (_ root: String, _ node: String) throws -> Void
+        _ kind: EngineName, _ scope: CheckScope = .shard(0), _ body: (_ root: String, _ node: String) throws -> Void
     ) throws {
         try withTemporaryDirectory { root in
             do {
@@ -34,8 +34,8 @@ import Testing
         #expect(error?.description.contains("has quarantined") == true)
     }
 
-    @Test(arguments: EngineKind.durable, [CheckScope.shard(0), .metadata])
-    func noCopyHidesTheQuarantine(kind: EngineKind, scope: CheckScope) throws {
+    @Test(arguments: EngineName.durable, [CheckScope.shard(0), .metadata])
+    func noCopyHidesTheQuarantine(kind: EngineName, scope: CheckScope) throws {
         try withQuarantine(kind, scope) { root, node in
             let (out, all) = ("\(root)/out", ["\(root)/controller", node, "\(root)/group-101"])
             expectRefusal { _ = try ArchiveMaker.backUp(from: all, to: out, madeBy: "test", createdAtMs: 1) }
@@ -47,7 +47,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func recoveryNeedsConsentAndLiftsTheQuarantine(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func recoveryNeedsConsentAndLiftsTheQuarantine(kind: EngineName) throws {
         try withQuarantine(kind) { _, node in
             let incarnation = Incarnation(high: 9, low: 9)
             expectRefusal { _ = try ForcedRecovery(node).force(life: incarnation, time: 1) }

@@ -15,7 +15,7 @@ import Testing
 
     /// Node 1 of three of group 100, which serves shards 0 to 3 of 4.
     private func makeNode(
-        _ root: String, _ kind: EngineKind, members: Membership = DirectoryTests.members(3, gid: 100)
+        _ root: String, _ kind: EngineName, members: Membership = DirectoryTests.members(3, gid: 100)
     ) throws -> StoppedNode<GroupMachine> {
         let node = try StoppedNode(
             "\(root)/node", kind, role: "group", gid: 100, id: 1,
@@ -52,8 +52,8 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable)
-    func theSurvivorServesEverythingItHasAndTakesANewMember(kind: EngineKind) async throws {
+    @Test(arguments: EngineName.durable)
+    func theSurvivorServesEverythingItHasAndTakesANewMember(kind: EngineName) async throws {
         try await withTemporaryDirectory { root in
             let node = try makeNode(root, kind)
             let keys = (0..<40).map { "key\($0)" }
@@ -144,7 +144,7 @@ import Testing
     private let moving = ShardEpoch(shard: 5, epoch: 3)
 
     /// A node of a target group whose log activates shard 5, staged by everybody who was a member.
-    private func makeTarget(_ root: String, _ kind: EngineKind, isStaged: Bool) throws {
+    private func makeTarget(_ root: String, _ kind: EngineName, isStaged: Bool) throws {
         let node = try StoppedNode(
             "\(root)/node", kind, role: "group", gid: 100, id: 1,
             record: BootstrapRecord(clusterID: Self.clusterID, gid: 100, membership: members(3, gid: 100)),
@@ -170,7 +170,7 @@ import Testing
         try node.close()
     }
 
-    @Test(arguments: EngineKind.durable) func aShardThatTheLogActivatesAndThatIsStagedIsServed(kind: EngineKind) throws
+    @Test(arguments: EngineName.durable) func aShardThatTheLogActivatesAndThatIsStagedIsServed(kind: EngineName) throws
     {
         try withTemporaryDirectory { root in
             try makeTarget(root, kind, isStaged: true)
@@ -187,7 +187,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func aShardThatIsNotHereIsSaidAndNotServed(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func aShardThatIsNotHereIsSaidAndNotServed(kind: EngineName) throws {
         try withTemporaryDirectory { root in
             try makeTarget(root, kind, isStaged: false)
             do {
@@ -224,7 +224,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func anInterruptedRecoveryIsFinishedByRepeatingIt(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func anInterruptedRecoveryIsFinishedByRepeatingIt(kind: EngineName) throws {
         try withTemporaryDirectory { root in
             try makeNode(root, kind).close()
             let identity = try Data(contentsOf: URL(fileURLWithPath: "\(root)/node/FLOTILLA"))

@@ -17,7 +17,7 @@ final class RunningReplica<Machine: StateMachine>: Sendable {
         _ path: String, _ identity: DirectoryIdentity, machine: Machine, transport: InProcessTransport<Machine>
     ) throws {
         directory = try NodeDirectory.open(
-            path, engine: identity.engine, role: identity.role, groupId: identity.groupId, nodeId: identity.nodeId,
+            path, engine: identity.engineName, role: identity.role, groupId: identity.groupId, nodeId: identity.nodeId,
             incarnation: String(repeating: "0", count: 32))
         engine = try directory.openEngine()
         let families = try FamilyTable(engine: engine)

@@ -34,6 +34,27 @@ private func result(_ cell: Cell, _ subject: SubjectName, milliseconds: [UInt64]
         #expect(rank(leader, Estimate(90))?.factor == nil)
     }
 
+    @Test func aWideSpreadDoesNotPassABetterEngine() {
+        let ranking = rank(Estimate(9), Estimate(23, rounds: [8, 30]), Estimate(13), higherIsBetter: false)
+        #expect(ranking?.best == ["a"] && ranking?.runnerUp == "c")
+    }
+
+    @Test func otherProgramsOnOurCoresCauseAWarning() {
+        func load(busy: Int, own: Int) -> MachineLoad {
+            let cores = (0...4).map { "cpu\($0) \($0 == 2 ? 9 * busy : busy) 0 0 0 0 0 0 0 0 0\n" }
+            return MachineLoad(stat: cores.joined(), status: "Cpus_allowed_list:\t0-1,3-4\n", own: own)
+        }
+        var measured = result(Cell(workload: .get, valueBytes: 16), SubjectName(.lmdb), milliseconds: [1])
+        for (own, warns) in [(390, false), (200, true)] {
+            measured.foreignLoad = load(busy: 100, own: own).foreignShare(since: load(busy: 0, own: 0))
+            let report = BenchReport(environment: [:], results: [measured])
+            #expect(report.warnings.isEmpty != warns)
+            for text in [TableOutput.render(report), HTMLReport(report).text] {
+                #expect(text.contains("Warning: other programs used up to 50 %") == warns)
+            }
+        }
+    }
+
     @Test func nearlyEqualValuesTie() {
         #expect(rank(Estimate(100), Estimate(99), Estimate(97))?.best == ["a", "b"])
     }
@@ -88,7 +109,7 @@ private func result(_ cell: Cell, _ subject: SubjectName, milliseconds: [UInt64]
 
     @Test(arguments: [(UInt64(10), "better"), (17, "tie"), (40, "worse")])
     func comparesWithAReleasedResult(milliseconds: UInt64, outcome: String) throws {
-        let results = [EngineKind.lmdb, .sqlite].map {
+        let results = [EngineName.lmdb, .sqlite].map {
             result(cell, SubjectName($0), milliseconds: [milliseconds, milliseconds + 4])
         }
         let report = BenchReport(

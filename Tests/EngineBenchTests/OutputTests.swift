@@ -36,16 +36,35 @@ import Testing
             TableOutput.render(report).drop { $0 != "#" } == """
                 # command: flotilla bench engines <&>
                 # cores: 2
-                WORK   VALUE  BATCH  DURABILITY  ENGINE    KEYS/S     OF RAW  P50 µS  P99 µS  P99.9 µS  CPU MS/1000  WRITTEN/BYTE  ANON MIB  DISK MIB
-                write  256 B  32     synced      lmdb      3,200,000  80.0 %  10.0    10.0    10.0      1.00         2.50          3.0       2.5
-                write  256 B  32     synced      lmdb raw  4,000,000  -       8.0     8.0     8.0       1.00         2.50          3.0       2.5
-                drop   256 B  -      buffered    sqlite    0.00       -       2.0     2.0     2.0       0.00         -             0.0       0.0
 
-                drop
-                VALUE  DURABILITY  ENGINE  DROP, "ALL" µS
-                256 B  buffered    sqlite  1.50
+                  ENGINE    KEYS/S     OF RAW  P50 µS  P99 µS  P99.9 µS
+                write, 256 B, batch 32, synced
+                  lmdb      3,200,000  80.0 %  10.0    10.0    10.0
+                  lmdb raw  4,000,000  -       8.0     8.0     8.0
+                drop, 256 B, buffered
+                  sqlite    0.00       -       2.0     2.0     2.0
+
+                  ENGINE    CPU MS/1000  WRITTEN/BYTE  ANON MIB  DISK MIB
+                write, 256 B, batch 32, synced
+                  lmdb      1.00         2.50          3.0       2.5
+                  lmdb raw  1.00         2.50          3.0       2.5
+                drop, 256 B, buffered
+                  sqlite    0.00         -             0.0       0.0
+
+                  ENGINE  DROP, "ALL" µS
+                drop, 256 B, buffered
+                  sqlite  1.50
 
                 """)
+    }
+
+    @Test func wideReportsFit100Columns() {
+        var results = report.results
+        results[2].figures = (10..<40).map { Figure(name: "figure \($0)", value: 1e9, unit: "") }
+        let long = String(repeating: "x", count: 250)
+        let text = TableOutput.render(BenchReport(environment: ["command": long], results: results, notes: [long]))
+        #expect(text.split(separator: "\n").allSatisfy { $0.count <= 100 })
+        #expect((10..<40).allSatisfy { text.contains("FIGURE \($0)") })
     }
 
     @Test func csvQuotesAndLeavesBlankWhatIsNotKnown() {
@@ -87,7 +106,8 @@ import Testing
         #expect(text.contains("drop, &quot;all&quot;, µs"))
         #expect(text.components(separatedBy: "<svg").count == 5)
         #expect(text.components(separatedBy: "<svg").count == text.components(separatedBy: "</svg>").count)
-        #expect(text.contains("class=\"lmdb raw\""))
+        #expect(text.contains("class=\"c1 raw\""))
+        for label in [">lmdb p50<", ">keys/s<", ">µs, logarithmic<"] { #expect(text.contains(label)) }
         #expect(text.contains("<td>80.0 %</td>"))
     }
 

@@ -51,10 +51,10 @@ public struct DamageCampaign: Sendable {
         }
     }
 
-    public let kind: EngineKind
+    public let kind: EngineName
     public let seed: UInt64
 
-    public init(_ kind: EngineKind, seed: UInt64) {
+    public init(_ kind: EngineName, seed: UInt64) {
         self.kind = kind
         self.seed = seed
     }

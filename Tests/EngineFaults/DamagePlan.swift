@@ -29,7 +29,7 @@ public struct DamagePlan: Sendable {
     ///   - kind: the engine whose structures its files have, if any.
     ///   - enginePrefix: how the paths of that engine's files begin.
     public init(
-        of directory: String, _ kind: EngineKind?, enginePrefix: String = "", flips: Int, cutsPerFile: Int = 16,
+        of directory: String, _ kind: EngineName?, enginePrefix: String = "", flips: Int, cutsPerFile: Int = 16,
         using random: inout SeededRandom
     ) throws {
         files = try FileManager.default.subpathsOfDirectory(atPath: directory).sorted().compactMap {

@@ -6,10 +6,10 @@ public struct DropCampaign {
     private static let valueBytes = 1024
     private static let poolBytes = 1 << 20
 
-    let kind: EngineKind
+    let kind: EngineName
     let shardBytes: Int
 
-    public init(_ kind: EngineKind, shardBytes: Int) {
+    public init(_ kind: EngineName, shardBytes: Int) {
         self.kind = kind
         self.shardBytes = shardBytes
     }

@@ -2,11 +2,11 @@ public import Engines
 
 /// Says what lies at a place in an engine's file, so that damage can be reported by structure.
 public struct FileStructure: Sendable {
-    private let kind: EngineKind
+    private let kind: EngineName
     private let name: String
     private let bytes: [UInt8]
 
-    public init(_ kind: EngineKind, name: String, bytes: [UInt8]) {
+    public init(_ kind: EngineName, name: String, bytes: [UInt8]) {
         self.kind = kind
         self.name = name
         self.bytes = bytes

@@ -37,7 +37,7 @@ public struct KnownContent: Sendable {
     }
 
     /// Writes it, and closes the engine, or ends the process without closing it.
-    public func make(_ kind: EngineKind, _ directory: String, killed: Bool) throws {
+    public func make(_ kind: EngineName, _ directory: String, killed: Bool) throws {
         let engine = try kind.open(directory)
         for family in Self.families { try engine.createFamily(family) }
         for family in Self.families {

@@ -288,7 +288,7 @@ extension NumberedBatches {
     }
 
     /// Checks, writes one more batch, and checks again after reopening: the directory must work on.
-    public func checkAndGoOn(_ kind: EngineKind, _ directory: String, _ promises: Promises) throws -> Int {
+    public func checkAndGoOn(_ kind: EngineName, _ directory: String, _ promises: Promises) throws -> Int {
         var engine = try promises.isReady ? kind.openVerified(directory) : kind.open(directory)
         let head = try check(engine, promises)
         for family in Self.lasting { try engine.createFamily(family) }

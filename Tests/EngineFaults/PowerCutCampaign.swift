@@ -3,14 +3,14 @@ import Foundation
 
 /// Records a writer's calls, cuts the power at many places, and looks at what each cut may leave.
 public struct PowerCutCampaign: Sendable {
-    public let kind: EngineKind
+    public let kind: EngineName
     /// Batches in each recorded life.
     public let batches: Int
 
     /// The disk drops syncs, so that the campaign must find failures: it proves itself by that.
     public let isDiskLying: Bool
 
-    public init(_ kind: EngineKind, batches: Int = 60, isDiskLying: Bool = false) {
+    public init(_ kind: EngineName, batches: Int = 60, isDiskLying: Bool = false) {
         self.kind = kind
         self.batches = batches
         self.isDiskLying = isDiskLying

@@ -3,9 +3,9 @@ import Foundation
 
 /// kill -9 in the middle of writing, and a look at what is left.
 public struct ProcessKillCampaign: Sendable {
-    public let kind: EngineKind
+    public let kind: EngineName
 
-    public init(_ kind: EngineKind) { self.kind = kind }
+    public init(_ kind: EngineName) { self.kind = kind }
 
     /// One round: two lives in one directory, the second of which begins with what the first one left.
     /// Returns the batches that were there.

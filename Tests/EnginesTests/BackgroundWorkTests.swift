@@ -19,7 +19,7 @@ import Testing
 
     @Test func rocksDBKeepsLargeValuesInPlaceWhenSmallRowsAreDeleted() throws {
         try withTemporaryDirectory { directory in
-            let engine = try EngineKind.rocksdb.open(directory)
+            let engine = try EngineName.rocksdb.open(directory)
             var random = SeededRandom(seed: 1)
             let (value, control) = (random.bytes(100_000), FamilyID(3))
             let (large, small) = ((0..<20).map { "\($0)" }, (0..<200).map { "\($0)-small" })
@@ -53,7 +53,7 @@ import Testing
 
     @Test func sqliteRestartsItsWALWhileReadersOverlap() throws {
         try withTemporaryDirectory { directory in
-            let engine = try EngineKind.sqlite.open(directory)
+            let engine = try EngineName.sqlite.open(directory)
             try engine.createFamily(family)
             let isDone = Atomic(false)
             let reader = try HostThread(name: "reader") {
@@ -73,7 +73,7 @@ import Testing
 
     @Test func sqliteKeepsWritingBesideALongSnapshot() throws {
         try withTemporaryDirectory { directory in
-            let engine = try EngineKind.sqlite.open(directory)
+            let engine = try EngineName.sqlite.open(directory)
             try engine.createFamily(family)
             _ = try put(mebibytes: 1, engine, directory)
             let snapshot = try engine.snapshot()
@@ -88,7 +88,7 @@ import Testing
         try withTemporaryDirectory { directory in
             var tuning = EngineTuning()
             tuning.blockCacheBytes = 32 << 10
-            let engine = try #require(try EngineKind.sqlite.open(directory, tuning: tuning) as? any CompactableEngine)
+            let engine = try #require(try EngineName.sqlite.open(directory, tuning: tuning) as? any CompactableEngine)
             try engine.createFamily(family)
             _ = try put(mebibytes: 4, engine, directory)
             try engine.rewrite(CompactionProgress())

@@ -4,7 +4,7 @@ import Testing
 
 /// Every engine keeps every rule of `EngineConformance`.
 @Suite struct ConformanceTests {
-    static let engines = EngineKind.allCases.map { EngineConformance($0) }
+    static let engines = (EngineName.durable + [.memory]).map { EngineConformance($0) }
 
     @Test(arguments: engines, EngineConformance.checks)
     func theEngineConforms(engine: EngineConformance, check: EngineConformance.Check) throws {

@@ -7,7 +7,7 @@ import Testing
 ///
 /// scripts/check durability damages many more copies. docs/internals/storage.md says what each engine can't find out by itself.
 @Suite(.serialized) struct DamageTests {
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func damageIsNeverReturnedAsData(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineName.durable) func damageIsNeverReturnedAsData(kind: EngineName) throws {
         let report = try DamageCampaign(kind, seed: 1).run(flips: 20, cutsPerFile: 2)
         func expectNone(_ verdict: DamageCampaign.Verdict) {
             let cases = report.cases.filter { $0.verdict == verdict }

@@ -4,8 +4,8 @@ import Testing
 
 /// The lines on the front page of the documentation of Engines (scripts/docs compares them).
 @Suite struct FrontPageExampleTests {
-    @Test(arguments: EngineKind.allCases)
-    func whatTheFrontPageShowsRunsOnEveryEngine(kind: EngineKind) throws {
+    @Test(arguments: (EngineName.durable + [.memory]))
+    func whatTheFrontPageShowsRunsOnEveryEngine(kind: EngineName) throws {
         let directory = "\(NSTemporaryDirectory())/flotilla-front-page-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }

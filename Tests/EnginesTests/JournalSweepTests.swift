@@ -7,12 +7,12 @@
 
     /// A journal so small that its sweep goes round many times, against the engine in memory.
     @Suite struct JournalSweepTests {
-        private static let kinds = [EngineKind.lmdb, .sqlite]
+        private static let kinds = [EngineName.lmdb, .sqlite]
         private static let waitingBytes = 64 << 10
         private static let (log, journal) = (FamilyID(1), FamilyID(.max))
         private static let families = [FamilyID(2), FamilyID(3), FamilyID(4)]
 
-        private static func open(_ kind: EngineKind, _ path: String, freeBytes: UInt64 = .max) throws
+        private static func open(_ kind: EngineName, _ path: String, freeBytes: UInt64 = .max) throws
             -> any StorageEngine
         {
             try makeDirectories(path)
@@ -50,7 +50,7 @@
         }
 
         @Test(.optimizedOnly, arguments: kinds, 1...2) func nothingIsLostAndNothingComesBack(
-            kind: EngineKind, seed: UInt64
+            kind: EngineName, seed: UInt64
         ) throws {
             try withTemporaryDirectory { place in
                 var random = SeededRandom(seed: seed)
@@ -129,7 +129,7 @@
         }
 
         /// A few keys that are written all the time, and ever higher ones: either way the rows of the first batch must not keep their segment.
-        @Test(arguments: kinds, [150, 60_000]) func aJournalStaysWithinItsBounds(kind: EngineKind, keys: Int) throws {
+        @Test(arguments: kinds, [150, 60_000]) func aJournalStaysWithinItsBounds(kind: EngineName, keys: Int) throws {
             try withTemporaryDirectory { place in
                 let engine = try Self.open(kind, place)
                 for family in Self.families + [Self.log] { try engine.createFamily(family) }
@@ -146,7 +146,7 @@
         }
 
         /// A directory as a killed process leaves it, with a journal of three segments.
-        private static func kill(_ kind: EngineKind, in place: String) throws -> String {
+        private static func kill(_ kind: EngineName, in place: String) throws -> String {
             try makeDirectories("\(place)/live")
             let engine = try kind.open("\(place)/live")
             for family in families + [log] { try engine.createFamily(family) }
@@ -159,7 +159,7 @@
             return "\(place)/killed"
         }
 
-        @Test(arguments: kinds) func aDiskThatGetsFullIsRidOfItsJournalAndKeepsItsLastRoom(kind: EngineKind) throws {
+        @Test(arguments: kinds) func aDiskThatGetsFullIsRidOfItsJournalAndKeepsItsLastRoom(kind: EngineName) throws {
             try withTemporaryDirectory { place in
                 let path = try Self.kill(kind, in: place)
                 try Self.open(kind, path, freeBytes: 1 << 20).close()
@@ -173,7 +173,7 @@
             }
         }
 
-        @Test(arguments: kinds) func manyRowsArePlacedInSlicesOnANearlyFullDisk(kind: EngineKind) throws {
+        @Test(arguments: kinds) func manyRowsArePlacedInSlicesOnANearlyFullDisk(kind: EngineName) throws {
             try withTemporaryDirectory { place in
                 let (engine, family) = (try Self.open(kind, place, freeBytes: 20 << 20), Self.families[0])
                 for family in [family, Self.log] { try engine.createFamily(family) }
@@ -198,7 +198,7 @@
             }
         }
 
-        @Test(arguments: kinds) func theFirstJournalMayComeWithAFamilyThatIsMadeAgain(kind: EngineKind) throws {
+        @Test(arguments: kinds) func theFirstJournalMayComeWithAFamilyThatIsMadeAgain(kind: EngineName) throws {
             try withTemporaryDirectory { place in
                 let (engine, family) = (try Self.open(kind, "\(place)/live"), Self.families[0])
                 for family in Self.families + [Self.log] { try engine.createFamily(family) }
@@ -213,7 +213,7 @@
             }
         }
 
-        @Test(arguments: kinds) func rowsThatWaitAreCountedOnceAndAreInTheirPlacesAfterClosing(kind: EngineKind) throws
+        @Test(arguments: kinds) func rowsThatWaitAreCountedOnceAndAreInTheirPlacesAfterClosing(kind: EngineName) throws
         {
             try withTemporaryDirectory { place in
                 let family = Self.families[0]

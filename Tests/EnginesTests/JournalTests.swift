@@ -6,7 +6,7 @@ import Testing
 
 /// Many rows that lag, in the engines that write pages.
 @Suite struct JournalTests {
-    private static let kinds = EngineKind.durable.filter { $0 != .rocksdb }
+    private static let kinds = EngineName.durable.filter { $0 != .rocksdb }
     private static let (log, meta, rows, journal) = (FamilyID(1), FamilyID(2), FamilyID(3), FamilyID(.max))
 
     private static func key(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 0xff)] }
@@ -39,7 +39,7 @@ import Testing
         ((try? contents(journal, in: engine).count) ?? 0) > 0
     }
 
-    private func withEngine(_ kind: EngineKind, _ body: (any StorageEngine, String) throws -> Void) throws {
+    private func withEngine(_ kind: EngineName, _ body: (any StorageEngine, String) throws -> Void) throws {
         try withTemporaryDirectory { place in
             try makeDirectories("\(place)/live")
             let engine = try kind.open("\(place)/live")
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test(arguments: kinds) func whoeverOpensAKilledEngineFindsWholeBatchesAndAllWhoseLogHasGone(kind: EngineKind)
+    @Test(arguments: kinds) func whoeverOpensAKilledEngineFindsWholeBatchesAndAllWhoseLogHasGone(kind: EngineName)
         throws
     {
         try withEngine(kind) { engine, place in
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    @Test(arguments: kinds) func whatIsWrittenOverAJournalIsNotTakenBackByIt(kind: EngineKind) throws {
+    @Test(arguments: kinds) func whatIsWrittenOverAJournalIsNotTakenBackByIt(kind: EngineName) throws {
         try withEngine(kind) { engine, place in
             for number in 1...16 { try engine.write(Self.batch(number), durability: .logged) }
             try #require(Self.hasJournal(engine))
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test(arguments: kinds) func aCopyOfWhatIsOnlyReadHasItsJournal(kind: EngineKind) throws {
+    @Test(arguments: kinds) func aCopyOfWhatIsOnlyReadHasItsJournal(kind: EngineName) throws {
         try withEngine(kind) { engine, place in
             for number in 1...16 { try engine.write(Self.batch(number), durability: .logged) }
             try FileManager.default.copyItem(atPath: "\(place)/live", toPath: "\(place)/killed")
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    @Test(arguments: kinds) func aReaderSeesTheEndOfALogTogetherWithTheRowThatSaysSo(kind: EngineKind) throws {
+    @Test(arguments: kinds) func aReaderSeesTheEndOfALogTogetherWithTheRowThatSaysSo(kind: EngineName) throws {
         try withEngine(kind) { engine, _ in
             try engine.write(Self.batch(0), durability: .logged)
             let isOver = Atomic(false)

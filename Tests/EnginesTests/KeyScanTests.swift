@@ -21,7 +21,7 @@
         }
 
         /// Bytes that a scan of a directory which was just opened reads.
-        private func reading(_ kind: EngineKind, _ directory: String, _ contents: CursorContents) throws -> Int {
+        private func reading(_ kind: EngineName, _ directory: String, _ contents: CursorContents) throws -> Int {
             let engine = try kind.open(directory)
             let snapshot = try engine.snapshot()
             let before = try bytesRead()
@@ -37,7 +37,7 @@
             return after - before
         }
 
-        private func withLargeValues(_ kind: EngineKind, _ body: (_ directory: String) throws -> Void) throws {
+        private func withLargeValues(_ kind: EngineName, _ body: (_ directory: String) throws -> Void) throws {
             try withTemporaryDirectory { directory in
                 let engine = try kind.open(directory)
                 try engine.createFamily(family)
@@ -64,8 +64,8 @@
         }
 
         /// What is read of a map isn't counted anywhere; but whoever looks at a value here finds it damaged.
-        @Test(arguments: [(EngineKind.rocksdb, 1), (.lmdb, 0), (.sqlite, 0)])
-        func aCursorSaysWhatWasReadOfValues(kind: EngineKind, share: Int) throws {
+        @Test(arguments: [(EngineName.rocksdb, 1), (.lmdb, 0), (.sqlite, 0)])
+        func aCursorSaysWhatWasReadOfValues(kind: EngineName, share: Int) throws {
             try withLargeValues(kind) { directory in
                 let engine = try kind.open(directory)
                 let snapshot = try engine.snapshot()

@@ -10,7 +10,7 @@ import Testing
 
     private func key(_ number: Int) -> [UInt8] { withUnsafeBytes(of: UInt64(number).bigEndian) { Array($0) } }
 
-    private func open(_ kind: EngineKind, _ directory: String) throws -> any CompactableEngine {
+    private func open(_ kind: EngineName, _ directory: String) throws -> any CompactableEngine {
         var tuning = EngineTuning()
         tuning.blockCacheBytes = 32 << 10
         let engine = try #require(try kind.open(directory, tuning: tuning) as? any CompactableEngine)
@@ -78,7 +78,7 @@ import Testing
             var tuning = EngineTuning()
             tuning.writeBufferBytes = 4 << 20
             tuning.flushTimeout = .seconds(60)
-            let engine = try #require(try EngineKind.rocksdb.open(directory, tuning: tuning) as? RocksDBEngine)
+            let engine = try #require(try EngineName.rocksdb.open(directory, tuning: tuning) as? RocksDBEngine)
             let families = (2..<34).map { FamilyID($0) }
             for family in families { try engine.createFamily(family) }
             var peak: UInt64 = 0
@@ -114,8 +114,8 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable)
-    func scansStopAtTheirBoundsAndRemoveTheTombstonesTheySkip(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable)
+    func scansStopAtTheirBoundsAndRemoveTheTombstonesTheySkip(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             let engine = try open(kind, directory)
             try write(100..<10_000, valueBytes: 8, to: engine)
@@ -160,7 +160,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [EngineKind.lmdb, .sqlite]) func anIdleEngineAppliesABulkDelete(kind: EngineKind) throws {
+    @Test(arguments: [EngineName.lmdb, .sqlite]) func anIdleEngineAppliesABulkDelete(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             let engine = try open(kind, directory)
             try write(0..<12_000, valueBytes: 8, to: engine)
@@ -177,7 +177,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func startAndStatusReadAFractionOfTheData(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func startAndStatusReadAFractionOfTheData(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             let engine = try open(kind, directory)
             try write(0..<12_000, valueBytes: 1_000, to: engine)
@@ -214,7 +214,7 @@ import Testing
             let flushed = try #require(tables().first)
             var tuning = EngineTuning()
             (tuning.writeBufferBytes, tuning.overrides[.level0Files]) = (4 << 20, 2)
-            let engine = try EngineKind.rocksdb.open(directory, tuning: tuning)
+            let engine = try EngineName.rocksdb.open(directory, tuning: tuning)
             // Releasing a newer snapshot makes RocksDB look for tables to rewrite.
             try write([0], valueBytes: 1, to: engine)
             try engine.snapshot().close()
@@ -241,7 +241,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func rewriteShrinksTheFilesAndKeepsEveryRow(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func rewriteShrinksTheFilesAndKeepsEveryRow(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             func size() -> UInt64 {
                 (directoryEntries(directory) ?? []).reduce(0) { $0 + (fileBytes("\(directory)/\($1)") ?? 0) }

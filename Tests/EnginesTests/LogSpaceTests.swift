@@ -6,7 +6,7 @@ import Testing
 @Suite struct LogSpaceTests {
     @Test func aLongLogOfSQLiteIsMovedIntoTheFileWhileItIsOpen() throws {
         try withTemporaryDirectory { directory in
-            let engine = try EngineKind.sqlite.open(directory)
+            let engine = try EngineName.sqlite.open(directory)
             try engine.createFamily(FamilyID(2))
             for number in 0..<24 {
                 var batch = WriteBatch()

@@ -16,7 +16,7 @@
 
         private func forEachFlip(inTotalsOnly: Bool = false, _ body: (String, Comment) throws -> Void) throws {
             try withTemporaryDirectory { directory in
-                let engine = try EngineKind.lmdb.open(directory)
+                let engine = try EngineName.lmdb.open(directory)
                 try engine.createFamily(family)
                 var batch = WriteBatch()
                 for key in keys { batch.put(family, key: key, value: value) }
@@ -63,7 +63,7 @@
         @Test func damageBeforeStartupHidesNoKey() throws {
             var opened = 0
             try forEachFlip { directory, place in
-                guard let engine = try? EngineKind.lmdb.openCheckingPages(directory) else { return }
+                guard let engine = try? EngineName.lmdb.openCheckingPages(directory) else { return }
                 defer { try? engine.close() }
                 opened += 1
                 let isComplete = try scan(engine, reverse: false, .pairs).map { $0 == keys.map { $0 + value } }
@@ -78,13 +78,13 @@
         @Test func writeRecountsDamagedTotals() throws {
             var writes = 0
             try forEachFlip(inTotalsOnly: true) { directory, place in
-                let (writer, added) = (try EngineKind.lmdb.open(directory), [UInt8](repeating: 0x7a, count: 2_000))
+                let (writer, added) = (try EngineName.lmdb.open(directory), [UInt8](repeating: 0x7a, count: 2_000))
                 var batch = WriteBatch()
                 batch.delete(family, key: keys[0])
                 batch.put(family, key: added, value: value)
                 try writer.write(batch, durability: .synced)
                 try writer.close()
-                let engine = try EngineKind.lmdb.open(directory)
+                let engine = try EngineName.lmdb.open(directory)
                 defer { try? engine.close() }
                 let expected = (keys.dropFirst() + [added]).map { $0 + value }
                 let isComplete = try scan(engine, reverse: false, .pairs) == expected
@@ -97,7 +97,7 @@
         /// The startup check covers only part of a large file.
         @Test(arguments: [false, true]) func scansOfUncheckedDamageAreCompleteOrFail(reverse: Bool) throws {
             try forEachFlip { directory, place in
-                let engine = try EngineKind.lmdb.openCheckingPages(directory, bytesMax: 0)
+                let engine = try EngineName.lmdb.openCheckingPages(directory, bytesMax: 0)
                 defer { try? engine.close() }
                 let names = try scan(engine, reverse: reverse, .keys) ?? []
                 let isOrdered = zip(names, names.dropFirst()).allSatisfy { $0.lexicographicallyPrecedes($1) }

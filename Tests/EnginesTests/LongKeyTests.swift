@@ -43,7 +43,7 @@ import Testing
         }
     }
 
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func longKeysAgreeWithAModel(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineName.durable) func longKeysAgreeWithAModel(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             var (engine, draws) = (try kind.open(directory), Draws(state: 1))
             defer { try? engine.close() }

@@ -53,7 +53,7 @@ import Testing
         #expect(!GradualRemoval.mayHold(20 << 30, beside: 9 << 30))
     }
 
-    @Test(arguments: EngineKind.durable) func anExportEndsWhenItsDiskBecomesShortOfRoom(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func anExportEndsWhenItsDiskBecomesShortOfRoom(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             let (engine, family) = (try kind.open(directory), FamilyID(2))
             try engine.createFamily(family)

@@ -26,20 +26,20 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func anIdentityOutlivesItsProcess(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func anIdentityOutlivesItsProcess(kind: EngineName) throws {
         try withNode(kind) { path in
             let again = try open(path, kind, incarnation: String(repeating: "cd", count: 16))
             #expect(again.identity.incarnation == Self.incarnation, "a new incarnation was drawn for an old directory")
             #expect(again.identity.clusterId == "cluster-1")
             let engine = try again.openEngine()
-            #expect(engine.kind == kind)
+            #expect(engine.name == kind)
             #expect(try engine.families() == [FamilyID(2)])
             try engine.close()
         }
     }
 
-    @Test(arguments: EngineKind.durable) func anotherEngineIsRefused(kind: EngineKind) throws {
-        let other = try #require(EngineKind.durable.first { $0 != kind })
+    @Test(arguments: EngineName.durable) func anotherEngineIsRefused(kind: EngineName) throws {
+        let other = try #require(EngineName.durable.first { $0 != kind })
         try refuses(kind, saying: ["node 1 of group 7 on \(kind)", "not node 1 of group 7 on \(other)"]) {
             _ = try open($0, other)
         }
@@ -151,8 +151,8 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable, [nil, "", "1\n"])
-    func aDirectoryInUseStaysSoWhenItsLockFileIsDeletedOrReplaced(kind: EngineKind, replacement: String?) throws {
+    @Test(arguments: EngineName.durable, [nil, "", "1\n"])
+    func aDirectoryInUseStaysSoWhenItsLockFileIsDeletedOrReplaced(kind: EngineName, replacement: String?) throws {
         try withNode(kind) { path in
             let node = try open(path, kind)
             let engine = try node.openEngine()
@@ -226,7 +226,7 @@ import Testing
 
 extension NodeDirectoryTests {
     private func open(
-        _ path: String, _ kind: EngineKind = .sqlite, role: String = "group", group: GroupID = 7, node: UInt64 = 1,
+        _ path: String, _ kind: EngineName = .sqlite, role: String = "group", group: GroupID = 7, node: UInt64 = 1,
         incarnation: String = Self.incarnation
     ) throws -> NodeDirectory {
         try NodeDirectory.open(
@@ -234,7 +234,7 @@ extension NodeDirectoryTests {
     }
 
     /// A directory that a node has used and left.
-    private func withNode(_ kind: EngineKind, _ body: (String) throws -> Void) throws {
+    private func withNode(_ kind: EngineName, _ body: (String) throws -> Void) throws {
         try withTemporaryDirectory { root in
             let path = "\(root)/node"
             do {
@@ -252,7 +252,7 @@ extension NodeDirectoryTests {
     }
 
     private func refuses(
-        _ kind: EngineKind, saying words: [String], _ attempt: (String) throws -> Void,
+        _ kind: EngineName, saying words: [String], _ attempt: (String) throws -> Void,
         prepare: (String) throws -> Void = { _ in }
     ) throws {
         try withNode(kind) { path in

@@ -9,8 +9,8 @@ import Testing
     private let keys: [[UInt8]] = (0..<40).map { Array("key-\(100 + 7 * $0)".utf8) }
     private let value: [UInt8] = Array(repeating: 7, count: 200)
 
-    @Test(arguments: EngineKind.durable.filter(\.lacksPageChecksums))
-    func damagedPageNeverHidesARow(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable.filter { $0.descriptor?.lacksPageChecksums == true })
+    func damagedPageNeverHidesARow(kind: EngineName) throws {
         try withTemporaryDirectory { directory in
             let engine: any StorageEngine = try kind.open(directory)
             try engine.createFamily(family)
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    private func findsEveryRow(_ kind: EngineKind, _ directory: String) throws -> Bool {
+    private func findsEveryRow(_ kind: EngineName, _ directory: String) throws -> Bool {
         let engine: any StorageEngine = try kind.openCheckingPages(directory)
         defer { try? engine.close() }
         let snapshot: any ReadSnapshot = try engine.snapshot()

@@ -8,7 +8,7 @@ import Testing
 ///
 /// scripts/check durability looks at many more states.
 @Suite(.serialized) struct PowerCutTests {
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineKind) throws
+    @Test(.optimizedOnly, arguments: EngineName.durable) func everySyncedBatchSurvivesAPowerCut(kind: EngineName) throws
     {
         let report = try PowerCutCampaign(kind, batches: 40).run(seeds: 1..<2, statesPerLife: 15)
         let broken = report.failures.filter { !$0.isRefusal }
@@ -25,7 +25,7 @@ import Testing
         #expect(unrecorded.isEmpty, "changed behind the recorder's back: \(unrecorded)")
     }
 
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func whatAnEngineShowsAfterOpeningIsDurable(kind: EngineKind)
+    @Test(.optimizedOnly, arguments: EngineName.durable) func whatAnEngineShowsAfterOpeningIsDurable(kind: EngineName)
         throws
     {
         let report = try PowerCutCampaign(kind, batches: 40).runReopened(seeds: 2..<3, killsPerLife: 8)
@@ -36,7 +36,7 @@ import Testing
         #expect(!lying.failures.isEmpty, "a disk that drops syncs went unnoticed")
     }
 
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func aDiskThatDropsSyncsIsFoundOut(kind: EngineKind) throws {
+    @Test(.optimizedOnly, arguments: EngineName.durable) func aDiskThatDropsSyncsIsFoundOut(kind: EngineName) throws {
         let report = try PowerCutCampaign(kind, batches: 40, isDiskLying: true).run(seeds: 1..<2, statesPerLife: 8)
         #expect(!report.failures.isEmpty, "\(report)")
     }

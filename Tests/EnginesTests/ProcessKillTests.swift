@@ -7,7 +7,7 @@ import Testing
 ///
 /// scripts/check durability runs many more rounds.
 @Suite(.serialized) struct ProcessKillTests {
-    @Test(arguments: EngineKind.durable) func everySyncedBatchSurvivesKill(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func everySyncedBatchSurvivesKill(kind: EngineName) throws {
         for round in 0..<6 { try ProcessKillCampaign(kind).round(round) }
     }
 }

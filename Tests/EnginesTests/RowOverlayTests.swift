@@ -51,12 +51,33 @@
                     case .some(nil): .deleted
                     case .some(let value?): .value(value)
                     }
-                #expect(overlay.find(family, asked) == expected)
+                #expect(overlay.view.find(family, asked) == expected)
             }
-            var walk = OverlayWalk(overlay, family, lower: [], upper: nil, reverse: false, .pairs)
+            var walk = OverlayWalk(overlay.view, family, lower: [], upper: nil, reverse: false, .pairs)
             for (key, value) in model.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-                #expect(walk.take { [Array($0), Array($1)] } == value.map { [key, $0] })
+                let row = walk.take().map { [Array($0.key), Array($0.value)] }
+                #expect(row == value.map { [key, $0] })
             }
+        }
+
+        @Test func viewsKeepTheirRowsWhileCopiesWrite() {
+            var (overlay, views) = (Overlay(JournalShape(pieceBytes: 4_000)), [OverlayView]())
+            func value(_ number: Int) -> [UInt8] {
+                Array(repeating: UInt8(number), count: number % 50 * number % 3_000)
+            }
+            func put(_ value: [UInt8], in overlay: inout Overlay) {
+                var batch = WriteBatch()
+                batch.put(FamilyID(2), key: [1], value: value)
+                overlay.add(batch, .buffered)
+            }
+            for number in 0..<250 {
+                // A failed transaction discards such a copy.
+                var discarded = overlay
+                put(value(number), in: &overlay)
+                put([255, 255], in: &discarded)
+                views.append(overlay.view)
+            }
+            #expect(views.map { $0.find(FamilyID(2), [1]) } == (0..<250).map { .value(value($0)) })
         }
     }
 #endif

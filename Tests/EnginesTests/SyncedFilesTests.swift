@@ -10,7 +10,7 @@ import Testing
 
     /// A directory in which [0]...[3] were synced and [4]...[7] only buffered, as a kill leaves it.
     private func withKilled(
-        _ kind: EngineKind, log isLog: (String) -> Bool, _ body: (Killed) throws -> Void
+        _ kind: EngineName, log isLog: (String) -> Bool, _ body: (Killed) throws -> Void
     ) throws {
         try withTemporaryDirectory { place in
             let engine = try kind.open(try makeDirectory("\(place)/open"))
@@ -38,7 +38,7 @@ import Testing
 
     // MARK: - Reading alone
 
-    @Test(arguments: EngineKind.durable) func readingWhatAKillLeftChangesNoByte(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func readingWhatAKillLeftChangesNoByte(kind: EngineName) throws {
         try withKilled(kind, log: { _ in true }) { killed in
             let path = try killed.fresh()
             let before = try files(of: path)
@@ -186,7 +186,7 @@ import Testing
         /// Four synced rows, and a copy of the directory behind `close`.
         private func withClosed(holdsEngine: Bool, _ body: (String) throws -> Void) throws {
             try withTemporaryDirectory { place in
-                var engine: (any StorageEngine)? = try EngineKind.sqlite.open(try makeDirectory("\(place)/open"))
+                var engine: (any StorageEngine)? = try EngineName.sqlite.open(try makeDirectory("\(place)/open"))
                 try engine?.createFamily(Self.family)
                 for key: UInt8 in 0..<4 { try engine?.put(key, .synced) }
                 try engine?.close()
@@ -200,7 +200,7 @@ import Testing
         private func withoutLog(_ directory: String) throws -> [[UInt8]] {
             unlink("\(directory)/engine.db-wal")
             unlink("\(directory)/engine.db-shm")
-            let engine = try EngineKind.sqlite.open(directory)
+            let engine = try EngineName.sqlite.open(directory)
             defer { try? engine.close() }
             return try engine.keys()
         }
@@ -222,7 +222,7 @@ import Testing
                 let log = URL(fileURLWithPath: "\(directory)/engine.db-wal")
                 guard let bytes = try? Data(contentsOf: log), !bytes.isEmpty else { return }
                 try bytes[..<(bytes.count / 2)].write(to: log)
-                #expect(throws: EngineError.self) { try EngineKind.sqlite.open(directory).close() }
+                #expect(throws: EngineError.self) { try EngineName.sqlite.open(directory).close() }
             }
         }
     #endif
@@ -230,7 +230,7 @@ import Testing
 
 /// A directory as a kill left it, of which each trial gets a copy.
 private struct Killed {
-    let kind: EngineKind
+    let kind: EngineName
     let place: String
     let log: String
     /// The log's length after the last sync.

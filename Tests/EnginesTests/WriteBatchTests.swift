@@ -27,17 +27,4 @@ import Testing
         first.removeAll()
         #expect(first.isEmpty && first.byteCount == 0)
     }
-
-    /// LMDB's overlay keeps the bytes of thousands of batches, and counts them by what is in them.
-    @Test func bytesThatAreKeptTakeNoMoreRoomThanTwiceWhatTheyHold() {
-        var batch = WriteBatch()
-        batch.put(FamilyID(1), key: [1], value: [UInt8](repeating: 1, count: 1 << 20))
-        let large = batch.keepableBytes
-        #expect(large.count == (1 << 20) + 1)
-        batch.removeAll()
-        batch.put(FamilyID(1), key: [2], value: [3, 4])
-        let small = batch.keepableBytes
-        #expect(small == [2, 3, 4])
-        #expect(small.capacity <= 128, "the room of the larger filling is kept")
-    }
 }

@@ -11,7 +11,7 @@ public struct DamageDrill: Sendable {
     /// What is damaged.
     public enum Subject: Sendable, CustomStringConvertible {
         /// A node's directory; as a kill leaves it, or closed.
-        case directory(EngineKind, killed: Bool)
+        case directory(EngineName, killed: Bool)
         case snapshot
         case backup
 
@@ -24,10 +24,10 @@ public struct DamageDrill: Sendable {
         }
 
         var isSealed: Bool { if case .directory = self { false } else { true } }
-        var engine: EngineKind? { if case .directory(let kind, _) = self { kind } else { nil } }
+        var engine: EngineName? { if case .directory(let kind, _) = self { kind } else { nil } }
 
         public static let all: [Subject] =
-            EngineKind.durable.flatMap { [.directory($0, killed: false), .directory($0, killed: true)] }
+            EngineName.durable.flatMap { [.directory($0, killed: false), .directory($0, killed: true)] }
             + [.snapshot, .backup]
     }
 

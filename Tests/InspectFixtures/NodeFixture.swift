@@ -36,7 +36,7 @@ public enum NodeFixture {
     ///
     /// `beforeClosing` finds the directory as a kill would leave it.
     public static func makeGroup(
-        _ path: String, _ kind: EngineKind, _ size: Size = Size(), beforeClosing: () throws -> Void = {}
+        _ path: String, _ kind: EngineName, _ size: Size = Size(), beforeClosing: () throws -> Void = {}
     ) throws {
         let node = try Node(path, kind, role: "group", gid: gid, machine: GroupMachine())
         for shard in [0, 1, 2] as [ShardID] {
@@ -89,7 +89,7 @@ public enum NodeFixture {
     }
 
     /// A controller with groups 7 and 9 and a shard on the move.
-    public static func makeController(_ path: String, _ kind: EngineKind) throws {
+    public static func makeController(_ path: String, _ kind: EngineName) throws {
         let node = try Node(path, kind, role: "controller", gid: 0, machine: ControllerMachine())
         func run(_ command: ControllerCommand, _ id: UInt8) throws {
             try node.apply([command.encoded(requestID: [UInt8](repeating: id, count: 16))])
@@ -122,7 +122,7 @@ public enum NodeFixture {
                 }
                 try writer.add(
                     role: directory.identity.role, gid: layout.gid, nodeId: directory.identity.nodeId,
-                    engine: engine.kind, header: header, families: manifests)
+                    engine: engine.name, header: header, families: manifests)
             }
             view.close()
             try engine.close()
@@ -161,7 +161,7 @@ private final class Node<Machine: StateMachine> {
     private var storage: GroupStorage<Machine>
     private var serial: UInt64 = 0
 
-    init(_ path: String, _ kind: EngineKind, role: String, gid: GroupID, machine: Machine) throws {
+    init(_ path: String, _ kind: EngineName, role: String, gid: GroupID, machine: Machine) throws {
         let life = String(repeating: role == "controller" ? "0c" : "07", count: 16)
         directory = try NodeDirectory.open(
             path, engine: kind, role: role, groupId: gid, nodeId: 1, incarnation: life)

@@ -23,7 +23,7 @@ import Testing
         let role = "group"
         let gid: GroupID = 7
         let nodeId: UInt64 = 2
-        let engine = EngineKind.memory
+        let engine = EngineName.memory
         let servedAs = "leader"
         let header: [UInt8]
         let manifests: [FamilyManifest]

@@ -9,7 +9,7 @@ import Testing
 
 /// What is found in a store, and that looking changes nothing.
 @Suite struct InspectTests {
-    @Test(.optimizedOnly, arguments: EngineKind.durable) func everyCommandLeavesEveryFileAsItWas(kind: EngineKind)
+    @Test(.optimizedOnly, arguments: EngineName.durable) func everyCommandLeavesEveryFileAsItWas(kind: EngineName)
         throws
     {
         try Stores.with(kind) { stores in
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func aDirectoryThatCantBeWrittenToIsRead(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func aDirectoryThatCantBeWrittenToIsRead(kind: EngineName) throws {
         try Stores.with(kind) { stores in
             let names = try FileManager.default.subpathsOfDirectory(atPath: stores.node)
             func protect(_ mode: Int, _ directoryMode: Int) throws {
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func nothingIsOpenedBesideARunningServer(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func nothingIsOpenedBesideARunningServer(kind: EngineName) throws {
         try Stores.with(kind) { stores in
             let server = try NodeDirectory.open(
                 stores.node, engine: kind, role: "group", groupId: NodeFixture.gid, nodeId: 1,
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func aSnapshotSaysWhatItsNodeSays(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func aSnapshotSaysWhatItsNodeSays(kind: EngineName) throws {
         try Stores.with(kind) { stores in
             let node = try StoreReport.read(InspectedStore(stores.node))
             let snapshot = try StoreReport.read(InspectedStore(stores.snapshot))
@@ -110,7 +110,7 @@ import Testing
 
     @Test func replicasOnDifferentEnginesCompareEqual() throws {
         try withScratchDirectory { root in
-            for kind in EngineKind.durable { try NodeFixture.makeGroup("\(root)/\(kind)", kind) }
+            for kind in EngineName.durable { try NodeFixture.makeGroup("\(root)/\(kind)", kind) }
             for (left, right) in [("rocksdb", "lmdb"), ("lmdb", "sqlite")] {
                 let outcome = try SnapshotProgram.run("diff", "\(root)/\(left)", "\(root)/\(right)")
                 #expect(outcome.code == 0 && outcome.output == "equal: 58 keys in 3 shards\n", "\(outcome)")

@@ -40,6 +40,22 @@ import Testing
         #expect(rows(try PrefixUsage.read(source([keys[0], keys[5]]), options)).map(name) == ["a:", "a:b:"])
     }
 
+    @Test func idsAreFolded() throws {
+        var options = PrefixUsage.Options()
+        options.foldsIDs = true
+        let keys = (100..<200).flatMap { id in
+            [
+                ("user:\(id):feed", 9), ("user:\(id):feedback", 8), ("user:\(id)", 7), ("v2:sha256:\(id)abcdef", 1),
+                ("task-meta-0f8fad5b-d9cb-469f-a165-70867728f\(id)", 5), ("{db0}{\(id)}:7:x", 3),
+            ]
+        }
+        #expect(
+            rows(try PrefixUsage.read(source(keys), options)).map { "\(name($0)) \($0.usage.keys)" } == [
+                " 600", "user: 300", "user:*:feed 100", "user:*:feedback 100", "user:* 100", "task-meta-* 100",
+                "{db0} 100", "{db0}{*}:*:x 100", "v2: 100", "v2:sha256: 100",
+            ])
+    }
+
     @Test(arguments: PrefixUsage.Order.allCases, 1...3)
     func countsStayExactWhenThePrefixesExceedTheTable(order: PrefixUsage.Order, seed: Int) throws {
         var random = SplitMix64(seed: UInt64(seed))
@@ -72,8 +88,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite], [100, 2_500, 9_000])
-    func theEstimateMatchesACompaction(kind: EngineKind, valueBytes: Int) throws {
+    @Test(arguments: [EngineName.rocksdb, .lmdb, .sqlite], [100, 2_500, 9_000])
+    func theEstimateMatchesACompaction(kind: EngineName, valueBytes: Int) throws {
         try withScratchDirectory { root in
             let (path, family, rows) = ("\(root)/node", FamilyID(1_000), (6 << 20) / valueBytes)
             try NodeFixture.makeGroup(path, kind)
@@ -110,7 +126,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite]) func deletesLeaveTombstonesOrFreePages(kind: EngineKind)
+    @Test(arguments: [EngineName.rocksdb, .lmdb, .sqlite]) func deletesLeaveTombstonesOrFreePages(kind: EngineName)
         throws
     {
         try withScratchDirectory { root in
@@ -155,7 +171,7 @@ import Testing
                 if id != 2 { batch.put(family, key: [KeyRows.garbage] + prefix, value: prefix) }
             }
             batch.put(family, key: KeyRows.userKey([1]), value: [ValueType.set.rawValue] + bigEndianBytes(2) + [1])
-            let engine = try EngineKind.lmdb.open("\(stores.node)/engine")
+            let engine = try EngineName.lmdb.open("\(stores.node)/engine")
             try engine.write(batch, durability: .synced)
             try engine.close()
             #expect(try counts() == [before[0] + 2, before[1] + 20, 20])
@@ -172,7 +188,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [EngineKind.rocksdb, .lmdb, .sqlite]) func damageNamesTheFile(kind: EngineKind) throws {
+    @Test(arguments: [EngineName.rocksdb, .lmdb, .sqlite]) func damageNamesTheFile(kind: EngineName) throws {
         try Stores.with(kind) { stores in
             let engine = try kind.open("\(stores.node)/engine")
             try #require(engine as? any CompactableEngine).rewrite(CompactionProgress())
@@ -192,6 +208,30 @@ import Testing
                     #expect(outcome.code == 2 && damaged.contains(where: outcome.notes.contains), "\(outcome.notes)")
                 }
             }
+        }
+    }
+
+    @Test(arguments: EngineName.durable) func recoveringAnUnreadableKeyNeedsConsent(kind: EngineName) throws {
+        try Stores.with(kind) { stores in
+            let family = try InspectedStore(stores.node).userShards()[0].family.family
+            var (batch, random) = (WriteBatch(), SplitMix64(seed: 77_777))
+            let value = (0..<20_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            batch.put(family, key: [0xff], value: value)
+            let engine = try kind.open("\(stores.node)/engine")
+            try engine.write(batch, durability: .synced)
+            try engine.compactFiles()
+            try engine.close()
+            for name in try Stores.checksums(stores.node).keys {
+                let file = URL(fileURLWithPath: "\(stores.node)/\(name)")
+                var data = try Data(contentsOf: file)
+                guard let found = data.range(of: Data(value[10_000..<10_016])) else { continue }
+                data[found.lowerBound] ^= 1
+                try data.write(to: file)
+            }
+            let recovery = try ForcedRecovery(stores.node)
+            let refusal = #expect(throws: EngineError.self) { try recovery.check(acceptsDamage: false) }
+            #expect(refusal?.description.contains("--accept-damage") == true)
+            try recovery.check(acceptsDamage: true)
         }
     }
 }

@@ -4,14 +4,14 @@ import Foundation
 import Testing
 
 @Suite struct OfflineCopyTests {
-    static let pairs = EngineKind.durable.flatMap { from in
-        EngineKind.durable.filter { $0 != from }.map { (from, $0) }
+    static let pairs = EngineName.durable.flatMap { from in
+        EngineName.durable.filter { $0 != from }.map { (from, $0) }
     }
 
-    @Test(arguments: pairs) func aConvertedNodeHasTheSameIdentityAndRows(from: EngineKind, to: EngineKind) throws {
+    @Test(arguments: pairs) func aConvertedNodeHasTheSameIdentityAndRows(from: EngineName, to: EngineName) throws {
         try withNode(from) { root, path in
             let (identity, copied) = try OfflineCopy.convert(from: path, to: "\(root)/new", engine: to)
-            #expect(identity.engine == to && identity.incarnation == incarnation && identity.clusterId == "c1")
+            #expect(identity.engineName == to && identity.incarnation == incarnation && identity.clusterId == "c1")
             #expect(copied.keys == 0 && copied.families == 2, "only the rows of shards are keys")
             let node = try open("\(root)/new", to)
             let engine = try node.openEngine()
@@ -28,7 +28,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func noServerStartsOnACopy(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func noServerStartsOnACopy(kind: EngineName) throws {
         try withNode(kind) { root, path in
             _ = try OfflineCopy.checkpoint(from: path, to: "\(root)/copy")
             let error = #expect(throws: EngineError.self) { _ = try open("\(root)/copy", kind) }
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test(arguments: EngineKind.durable) func aCopyHoldsWhatTheOriginalHolds(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func aCopyHoldsWhatTheOriginalHolds(kind: EngineName) throws {
         try withNode(kind) { root, path in
             _ = try OfflineCopy.checkpoint(from: path, to: "\(root)/copy")
             let engine = try kind.open("\(root)/copy/engine", readOnly: true)
@@ -76,7 +76,7 @@ import Testing
 
     private let incarnation = String(repeating: "ab", count: 16)
 
-    private func open(_ path: String, _ kind: EngineKind) throws -> NodeDirectory {
+    private func open(_ path: String, _ kind: EngineName) throws -> NodeDirectory {
         try NodeDirectory.open(path, engine: kind, role: "group", groupId: 7, nodeId: 1, incarnation: incarnation)
     }
 
@@ -91,7 +91,7 @@ import Testing
         return count
     }
 
-    private func withNode(_ kind: EngineKind, _ body: (_ root: String, _ path: String) throws -> Void) throws {
+    private func withNode(_ kind: EngineName, _ body: (_ root: String, _ path: String) throws -> Void) throws {
         let root = "\(NSTemporaryDirectory())/flotilla-inspect-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: root) }
         do {

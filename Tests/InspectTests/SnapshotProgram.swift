@@ -49,7 +49,7 @@ struct Stores {
     var snapshot: String { "\(root)/snapshot" }
     var controller: String { "\(root)/controller" }
 
-    static func with(_ kind: EngineKind, _ body: (Stores) throws -> Void) throws {
+    static func with(_ kind: EngineName, _ body: (Stores) throws -> Void) throws {
         try withScratchDirectory { root in
             let stores = Stores(root: root)
             try NodeFixture.makeGroup(stores.node, kind)

@@ -12,7 +12,7 @@ import Testing
 
 /// Whole, damaged, or readable and not sealed.
 @Suite struct VerifyTests {
-    @Test(arguments: EngineKind.durable) func whatIsWholeIsGoodOrUnsealed(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func whatIsWholeIsGoodOrUnsealed(kind: EngineName) throws {
         try Stores.with(kind) { stores in
             #expect(try SnapshotProgram.run("verify", stores.snapshot).code == 0)
             #expect(try SnapshotProgram.run("verify", stores.snapshot, "--strict").code == 0)
@@ -87,7 +87,7 @@ import Testing
                 #expect(outcome.code == (node.gid == 0 ? 2 : 0), "the map names the new cluster: \(outcome)")
             }
         }
-        for kind in EngineKind.durable {
+        for kind in EngineName.durable {
             try withScratchDirectory { root in
                 try NodeFixture.makeGroup("\(root)/node", kind)
                 do {

@@ -5,7 +5,7 @@ import Testing
 
 /// A bit that flips in a stored log entry is found on every engine: by the engine's check or by the entry's own.
 @Suite struct DamagedLogTests {
-    @Test(arguments: EngineKind.durable) func aFlippedBitInAStoredEntryIsFoundOut(kind: EngineKind) throws {
+    @Test(arguments: EngineName.durable) func aFlippedBitInAStoredEntryIsFoundOut(kind: EngineName) throws {
         let directory = FileManager.default.temporaryDirectory.appendingPathComponent(
             "flotilla-log-\(UUID().uuidString)"
         )
@@ -81,7 +81,7 @@ import Testing
         #expect(try read(from: 4) == [4, 5])
     }
 
-    private func read(_ kind: EngineKind, _ directory: String, _ layout: GroupLayout) throws -> Int {
+    private func read(_ kind: EngineName, _ directory: String, _ layout: GroupLayout) throws -> Int {
         let engine = try kind.open(directory, readOnly: true)
         defer { try? engine.close() }
         let snapshot = try engine.snapshot()

@@ -290,7 +290,7 @@ private final class WatchedDisk: StorageEngine, @unchecked Sendable {
         afterDrop.withLock { $0 }?(family)
     }
 
-    var kind: EngineKind { inner.kind }
+    var name: EngineName { inner.name }
     var capabilities: EngineCapabilities { inner.capabilities }
     func families() throws(EngineError) -> [FamilyID] { try inner.families() }
     func createFamily(_ family: FamilyID) throws(EngineError) { try inner.createFamily(family) }

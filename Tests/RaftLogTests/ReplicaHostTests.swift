@@ -29,8 +29,8 @@ import Testing
         #expect(try await successor.list() == (1...20).map(String.init).joined(separator: " "))
     }
 
-    @Test(arguments: [EngineKind.memory] + EngineKind.durable)
-    func publicInstallKeepsTheCallersFiles(kind: EngineKind) async throws {
+    @Test(arguments: [EngineName.memory] + EngineName.durable)
+    func publicInstallKeepsTheCallersFiles(kind: EngineName) async throws {
         let files = FileManager.default
         let directory = files.temporaryDirectory.appendingPathComponent("flotilla-export-\(UUID())").path
         defer { try? files.removeItem(atPath: directory) }
@@ -68,8 +68,8 @@ import Testing
     }
 
     /// A page that comes late, or a verdict on what was staged before, must not touch what the log has mapped meanwhile.
-    @Test(arguments: [EngineKind.memory] + EngineKind.durable) func onlyWhatIsStillStagedAsItWasIsChanged(
-        kind: EngineKind
+    @Test(arguments: [EngineName.memory] + EngineName.durable) func onlyWhatIsStillStagedAsItWasIsChanged(
+        kind: EngineName
     ) async throws {
         let group = try HostGroup([kind])
         defer { group.stop() }
@@ -319,7 +319,7 @@ private final class HostGroup: Sendable {
     private let isStopped = Mutex(false)
     private let transport: Transport
 
-    init(_ kinds: [EngineKind], _ configure: (inout Host.Configuration) -> Void = { _ in }) throws {
+    init(_ kinds: [EngineName], _ configure: (inout Host.Configuration) -> Void = { _ in }) throws {
         path = FileManager.default.temporaryDirectory.appendingPathComponent("flotilla-hosts-\(UUID().uuidString)").path
         let (stream, post) = AsyncStream.makeStream(of: Event.self)
         events = stream

@@ -101,7 +101,7 @@ import Testing
         try FileManager.default.createDirectory(atPath: root, withIntermediateDirectories: false)
         defer { try? FileManager.default.removeItem(atPath: root) }
         var replicas = [try FuzzedReplica(MemoryEngine(), gid: gid, make)]
-        for kind in EngineKind.durable {
+        for kind in EngineName.durable {
             try FileManager.default.createDirectory(atPath: "\(root)/\(kind)", withIntermediateDirectories: false)
             replicas.append(try FuzzedReplica(try kind.open("\(root)/\(kind)"), gid: gid, make))
         }

@@ -32,7 +32,7 @@ import Testing
     private func replay(_ role: String, _ version: UInt32) throws {
         let recorded = try Self.lines(role, version)
         #expect(recorded.count > 40 && !recorded.contains { $0.hasSuffix("stopped") })
-        for kind in EngineKind.durable {
+        for kind in EngineName.durable {
             let path = FileManager.default.temporaryDirectory.appendingPathComponent("flotilla-log-\(UUID())").path
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: false)
             defer { try? FileManager.default.removeItem(atPath: path) }

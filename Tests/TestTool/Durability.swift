@@ -11,7 +11,7 @@ import Foundation
 func runDurability(_ arguments: [String]) throws {
     var rounds = 200
     var seed: UInt64 = 1
-    var engines = EngineKind.durable
+    var engines = EngineName.durable
     var only: String?
     var arguments = arguments
     while let option = arguments.first {
@@ -19,7 +19,7 @@ func runDurability(_ arguments: [String]) throws {
         switch option {
         case "--rounds": rounds = Int(value) ?? 0
         case "--seed": seed = UInt64(value) ?? 1
-        case "--engines": engines = value.split(separator: ",").compactMap { EngineKind(rawValue: String($0)) }
+        case "--engines": engines = value.split(separator: ",").compactMap { EngineName(rawValue: String($0)) }
         case "--only": only = value
         default: rounds = 0
         }

@@ -35,7 +35,7 @@ extension SnapshotTool {
         @Flag var compacts = false
 
         func run() throws {
-            guard let kind = EngineKind(rawValue: engine) else { throw ValidationError("--engine \(engine)?") }
+            guard let kind = EngineName(rawValue: engine) else { throw ValidationError("--engine \(engine)?") }
             if controller {
                 try NodeFixture.makeController(path, kind)
             } else {
@@ -55,7 +55,7 @@ extension SnapshotTool {
         @Argument var path: String
 
         func run() throws {
-            guard let kind = try NodeDirectory.identity(at: path)?.engine else {
+            guard let kind = try NodeDirectory.identity(at: path)?.engineName else {
                 throw ValidationError("\(path) is no node's directory.")
             }
             let engine = try kind.open("\(path)/engine", readOnly: true)

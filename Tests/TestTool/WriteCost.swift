@@ -13,7 +13,7 @@ import RaftLog
 /// Prints one line of JSON. Allocations are counted if scripts/benchmarks/allocation-counter.c is preloaded; syncs
 /// are left out, since they cost time and nothing else.
 struct WriteCost {
-    var engine = EngineKind.rocksdb
+    var engine = EngineName.rocksdb
     var writes = 100_000
     var batch = 32
     var valueBytes = 256
@@ -37,7 +37,7 @@ struct WriteCost {
             return number
         }
         if let name = words.first {
-            guard let kind = EngineKind(rawValue: name) else { throw Mistake("there is no engine \(name)") }
+            guard let kind = EngineName(rawValue: name) else { throw Mistake("there is no engine \(name)") }
             engine = kind
         }
         writes = try number(1, writes)

@@ -35,6 +35,7 @@ public struct ClusterBench: Sendable {
     /// Otherwise consecutive keys of the data set lie in different shards.
     package var usesHashTags: Bool = true
     package var seed: UInt64 = 0
+    package var reportsHistogram: Bool = false
 
     public init() {}
 
@@ -67,6 +68,20 @@ public struct ClusterBench: Sendable {
         public var serverCPUPerThousand: Double?
         public var clientCPUPerThousand: Double
         package var watch: WatchBench.Result?
+        var histogram: LatencyCounts?
+    }
+
+    /// Alternating nanoseconds and counts, and the sum of all latencies. `bench engines` merges them over rounds.
+    struct LatencyCounts: Sendable, Encodable {
+        var pairs: [UInt64] = []
+        var total: UInt64 = 0
+
+        fileprivate init(microseconds histogram: Histogram<UInt64>) {
+            for entry in histogram.recordedValues() {
+                pairs += [entry.value * 1_000, entry.count]
+                total += entry.value * 1_000 * entry.count
+            }
+        }
     }
 
     private struct Caller: Sendable {
@@ -119,7 +134,8 @@ public struct ClusterBench: Sendable {
             seconds: elapsed, operationsPerSecond: Double(operations) / elapsed, p50: percentile(50),
             p99: percentile(99), p999: percentile(99.9), max: Double(histogram.max) / 1000,
             serverCPUPerThousand: serverPIDs.isEmpty ? nil : taken(by: serverPIDs, since: serverBefore),
-            clientCPUPerThousand: taken(by: [getpid()], since: clientBefore) ?? 0)
+            clientCPUPerThousand: taken(by: [getpid()], since: clientBefore) ?? 0,
+            histogram: reportsHistogram ? LatencyCounts(microseconds: histogram) : nil)
     }
 
     /// Which operation is next, and when.

@@ -40,6 +40,9 @@ package enum Workload: String, CaseIterable, Codable, Sendable {
     /// Leaves out what takes minutes, uses no engine, or resembles another workload.
     static let usual: [Workload] = allCases.filter { ![.memory, .portable, .ycsbC, .ycsbF].contains($0) }
 
+    /// The workloads that clients can send to a host.
+    static let throughHost: [Workload] = [.write, .get, .ycsbA, .ycsbB, .ycsbC, .ycsbE, .ycsbF]
+
     var needsWarmUp: Bool { dataCopies == 1 && self != .getCold }
 
     /// How many copies of the data set an engine has on disk during this workload.
@@ -81,19 +84,19 @@ package struct Cell: Hashable, Codable, Sendable {
 
 /// Which engine, and whether behind our protocol or called in C.
 package struct SubjectName: Hashable, Codable, Sendable, CustomStringConvertible {
-    var engine: EngineKind
+    var engine: EngineName
     var isRaw: Bool
 
     package var description: String { isRaw ? "\(engine)-raw" : "\(engine)" }
 
-    package init(_ engine: EngineKind, isRaw: Bool = false) {
+    package init(_ engine: EngineName, isRaw: Bool = false) {
         self.engine = engine
         self.isRaw = isRaw
     }
 
     package init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
-        guard let kind = parts.first.flatMap({ EngineKind(rawValue: String($0)) }) else { return nil }
+        guard let kind = parts.first.flatMap({ EngineName(rawValue: String($0))?.descriptor?.name }) else { return nil }
         guard parts.count == 1 || (parts.count == 2 && parts[1] == "raw") else { return nil }
         self.init(kind, isRaw: parts.count == 2)
     }
@@ -101,8 +104,10 @@ package struct SubjectName: Hashable, Codable, Sendable, CustomStringConvertible
 
 /// A run: what, on which engines, how long.
 package struct BenchPlan: Sendable {
-    package var engines: [EngineKind] = EngineKind.durable
+    package var engines: [EngineName] = EngineName.durable
     package var raw = false
+    /// Measures managed hosts instead of the engines themselves.
+    var usesHosts: Bool = false
     package var workloads: [Workload] = Workload.usual
     package var valueSizes = [256]
     package var batches = [1, 32, 256]
@@ -118,7 +123,7 @@ package struct BenchPlan: Sendable {
     var skew: Double = OperationMix.ycsbSkew
     var cacheMebibytes: Int = 256
     var engineOptions: [String] = []
-    package var tunings: [EngineKind: EngineTuning] = [:]
+    package var tunings: [EngineName: EngineTuning] = [:]
     /// Families of the memory workload.
     package var families = 256
     /// Bytes of keys and values that the memory workload fills.
@@ -147,10 +152,10 @@ package struct BenchPlan: Sendable {
         static let batchBytesMax: Int = 16 << 20
     }
 
-    /// Every engine and, with `raw`, its C library beside it. The memory engine has none.
+    /// Every engine and, with `raw`, its C library beside it, if it has one.
     package var subjects: [SubjectName] {
         engines.flatMap { engine in
-            raw && engine != .memory
+            raw && rawSubjects[engine] != nil
                 ? [SubjectName(engine), SubjectName(engine, isRaw: true)] : [SubjectName(engine)]
         }
     }
@@ -186,6 +191,7 @@ package struct BenchPlan: Sendable {
         let batches = batches.map { min($0, batchMax) }.distinct
         let typicalBatch = min(Self.typicalBatch, batchMax)
         return order.filter(workloads.contains).flatMap { workload -> [Cell] in
+            if usesHosts { return [Cell(workload: workload, valueBytes: valueBytes)] }
             switch workload {
             case .write:
                 return [false, true].flatMap { isSynced in

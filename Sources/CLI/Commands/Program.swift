@@ -1,6 +1,6 @@
 import ArgumentParser
 import Client
-import Engines
+package import Engines
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaServer
@@ -25,7 +25,8 @@ package enum Program {
     }
 
     /// Carries out what the command line says, and returns the exit code. After `prepare`.
-    package static func main() async -> Int32 {
+    package static func main(engines: [EngineDescriptor]) async -> Int32 {
+        do { for engine in engines { try engine.register() } } catch { return end(error, []) }
         // A reader of our output that goes away is no reason to die with a signal.
         signal(SIGPIPE, SIG_IGN)
         // Who started us may ignore how its children end; we must hear it of ours.
@@ -112,7 +113,9 @@ package enum Program {
 package struct Flotilla: AsyncParsableCommand {
     /// The build, then one line for each engine library.
     private static var versionText: String {
-        let libraries: [String] = EngineKind.durable.compactMap { kind in kind.libraryVersion.map { "\(kind) \($0)" } }
+        let libraries: [String] = EngineName.durable.compactMap { kind in
+            kind.descriptor?.libraryVersion.map { "\(kind) \($0)" }
+        }
         return (["flotilla \(serverBuild)"] + libraries).joined(separator: "\n")
     }
 

@@ -1,3 +1,5 @@
+import Engines
+
 /// eRaft's programs, with Go's rules for flags: one dash or two, `-flag value` or `-flag=value`, and
 /// flags end at the first argument that is none, so `put k -v` stores `-v`.
 package enum SeedProgram: String, CaseIterable {
@@ -38,10 +40,10 @@ package enum SeedProgram: String, CaseIterable {
         let program = rawValue
         return switch self {
         case .controllerServer:
-            "usage: \(program) -id N -cluster HOST:PORT,… -db DIR [-engine rocksdb|lmdb|sqlite] [-listen IP:PORT] [-shards N]"
+            "usage: \(program) -id N -cluster HOST:PORT,… -db DIR [-engine \(EngineName.durable.map(\.rawValue).joined(separator: "|"))] [-listen IP:PORT] [-shards N]"
         case .groupServer:
             "usage: \(program) -id N -gid GID -cluster HOST:PORT,… -ctrlers HOST:PORT,… -db DIR "
-                + "[-engine rocksdb|lmdb|sqlite] [-listen IP:PORT]"
+                + "[-engine \(EngineName.durable.map(\.rawValue).joined(separator: "|"))] [-listen IP:PORT]"
         case .controllerClient:
             "usage: \(program) [-ctrlers HOST:PORT,…] join GID=HOST:PORT,… | leave GID… | move SHARD GID | query [N] | status"
         case .groupClient:

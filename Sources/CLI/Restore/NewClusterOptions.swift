@@ -8,7 +8,10 @@ internal import Keyspace
 /// `flotilla snapshot restore --out`: a backup becomes the directories of a new cluster.
 package struct NewClusterOptions: ParsableArguments {
     @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out: String?
-    @Option(help: "rocksdb (default), lmdb or sqlite. A list is assigned round-robin to each group's nodes.")
+    @Option(
+        help:
+            "\(EngineName.choices) (default: \(EngineName.default)). A list is assigned round-robin to each group's nodes."
+    )
     var engine: String?
     @Option(help: "Addresses of the new controller nodes, HOST:PORT,…") var controllers: String?
     @Option(help: "Addresses of a group's new nodes, GID=HOST:PORT,…; once for each group of the backup.")
@@ -30,12 +33,7 @@ package struct NewClusterOptions: ParsableArguments {
         guard let controllers else {
             throw ValidationError("Give --controllers HOST:PORT,…, the addresses of the new controller nodes.")
         }
-        let engines = try (engine ?? "rocksdb").split(separator: ",").map { name in
-            guard let kind = EngineKind(rawValue: String(name)), EngineKind.durable.contains(kind) else {
-                throw ValidationError("--engine takes rocksdb, lmdb or sqlite, not \(name).")
-            }
-            return kind
-        }
+        let engines = try engine?.split(separator: ",").map { try EngineName.parse(String($0)) } ?? [.default]
         var groups: [GroupID: [String]] = [:]
         for text in group {
             let parts = text.split(separator: "=", maxSplits: 1)

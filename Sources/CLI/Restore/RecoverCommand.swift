@@ -23,7 +23,7 @@ public struct RecoverCommand: ParsableCommand {
 
     @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var db: String
     @Flag(help: "Make the node the only member. Acknowledged writes may be lost.") var forceNewMembership = false
-    @Flag(help: "Serve quarantined shards as they are. Their keys may be missing or wrong.") var acceptDamage: Bool =
+    @Flag(help: "Serve damaged shards as they are. Their keys may be missing or wrong.") var acceptDamage: Bool =
         false
 
     public init() {}
@@ -105,6 +105,8 @@ package enum RecoveryText {
         if let quarantine = recovery.quarantine {
             lines.append(
                 "  - \(quarantine.warning(for: recovery.directory.path)). Recovering it needs --accept-damage.")
+        } else if let damage = recovery.damage {
+            lines.append("  - Unreadable data in \(damage). Recovering it needs --accept-damage.")
         }
         for name in recovery.missing {
             lines.append(

@@ -13,7 +13,7 @@ package final class ChildProcess: Sendable {
         package let name: String
         /// Without a slash, it is looked up in `PATH`.
         let path: String
-        let environment: [String: String]
+        package var environment: [String: String]
         /// Further descriptors that it inherits.
         package var keptFiles: Set<Int32> = []
 
@@ -81,7 +81,7 @@ package final class ChildProcess: Sendable {
         ending.withLock { if $0 == nil { _ = Glibc.kill(id, signal) } }
     }
 
-    private static var ownProgram: Tool {
+    package static var ownProgram: Tool {
         let link = "/proc/self/exe"
         let name = (try? FileManager.default.destinationOfSymbolicLink(atPath: link)) ?? CommandLine.arguments[0]
         // An upgrade may have replaced the file.

@@ -1,12 +1,6 @@
-import FlotillaCProcess
-import FlotillaCommands
-import Glibc
+import FlotillaProgram
 
 @main
 enum Main {
-    static func main() async {
-        processBegins()
-        Program.prepare(commit: String(cString: buildCommit())) { _exit($0) }
-        exit(await Program.main())
-    }
+    static func main() async { await runFlotilla() }
 }

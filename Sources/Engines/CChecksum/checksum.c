@@ -130,6 +130,12 @@ uint32_t flotilla_crc32c(uint32_t seed, const void *bytes, size_t length) {
     return ~crc_portable(crc, bytes, length);
 }
 
+uint32_t flotilla_record_crc32c(const void *key, size_t key_length, const void *value, size_t value_length) {
+    // A value in a mapped file is rarely cached. Its cache misses overlap this way.
+    for (size_t at = 0; at < value_length && at < 512; at += 64) __builtin_prefetch((const char *)value + at);
+    return flotilla_crc32c(flotilla_crc32c((uint32_t)key_length, key, key_length), value, value_length);
+}
+
 flotilla_hash128_t flotilla_hash128(const void *bytes, size_t length, uint64_t seed) {
     XXH128_hash_t hash = XXH3_128bits_withSeed(bytes, length, seed);
     return (flotilla_hash128_t){ .low = hash.low64, .high = hash.high64 };

@@ -136,6 +136,19 @@ extension EngineConformance {
                 try expectEqual(last, rounds, "the last number")
             }
         },
+        Check("aCursorThatOutlivesItsSnapshotHidesNoLaterWrite") { bench in
+            try bench.withEngine { engine in
+                try engine.createFamily(Families.first)
+                try engine.put(Families.first, [1], [1], .synced)
+                let snapshot = try engine.snapshot()
+                let cursor = try snapshot.cursor(Families.first, lower: [], upper: nil, reverse: false)
+                try cursor.next { _, _ in }
+                snapshot.close()
+                try engine.put(Families.first, [1], [2], .synced)
+                try expectEqual(try engine.get(Families.first, [1]), [2], "the value in a new snapshot")
+                extendLifetime(cursor)
+            }
+        },
         Check("aClosedSnapshotSaysSo") { bench in
             guard bench.suite.keepsData else { return }
             try bench.withHalfBuffered { engine, family, _ in

@@ -37,7 +37,13 @@ public struct EngineConformance: Sendable, CustomStringConvertible {
         opener = open
     }
 
-    /// The suite of an engine that this package knows.
+    /// The suite of a registered engine.
+    @_disfavoredOverload
+    public init(_ engine: EngineName) {
+        self.init(name: engine.rawValue, keepsData: engine != .memory) { try engine.open($0, readOnly: $1) }
+    }
+
+    /// The suite of a built-in engine.
     public init(_ kind: EngineKind) {
         self.init(name: kind.rawValue, keepsData: kind != .memory) { try kind.open($0, readOnly: $1) }
     }

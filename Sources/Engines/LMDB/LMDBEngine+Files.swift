@@ -4,13 +4,13 @@
         /// A node's header and its pointer in the page.
         private static let nodeBytes: Int = 10
 
-        package func files() throws(EngineError) -> EngineFiles {
+        public func files() throws(EngineError) -> EngineFiles {
             guard let snapshot = try snapshot() as? LMDBSnapshot else { throw .closed }
             defer { snapshot.close() }
             return EngineFiles(diskBytes: directoryBytes(path), pages: try snapshot.pages())
         }
 
-        package func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
+        public func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
             guard let pages = files.pages else { throw .closed }
             return CompactedSize(familyBytes: Double(pages.pageBytes)) { key, value in
                 if key > LMDBLongKeys.nativeBytesMax { return Double(LMDBLongKeys.storedBytes(key: key, value: value)) }

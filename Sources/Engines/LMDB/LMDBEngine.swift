@@ -33,9 +33,10 @@
         private let compactor: OverlayCompactor = OverlayCompactor()
         private let rewrittenSlices: Atomic<UInt64> = Atomic(0)
 
+        public var name: EngineName { .lmdb }
+        public var directory: String? { path }
         public var kind: EngineKind { .lmdb }
         public var workDone: UInt64 { rewrittenSlices.load(ordering: .relaxed) }
-        public var capabilities: EngineCapabilities { EngineCapabilities(formats: [ChunkFormat.portable]) }
 
         public convenience init(path: String, readOnly: Bool = false) throws(EngineError) {
             try self.init(path: path, readOnly: readOnly, mapBytes: LMDBEnvironment.mapBytes, readsAhead: readOnly)
@@ -70,7 +71,7 @@
             initial.families = opened.families
             initial.dropped = opened.dropped.map { ($0.family, $0.dbi, 0) }
             if initial.families[Journal.family] != nil {
-                let view = LMDBSnapshot(environment, try environment.beginReading(), initial.families, .none)
+                let view = LMDBSnapshot(environment, try environment.beginReading(), initial.families, .empty)
                 defer { view.close() }
                 initial.overlay = try Overlay(journal, in: view)
             }
@@ -310,14 +311,15 @@
                 if let poison = state.poison { throw .poisoned(poison) }
                 let transaction = try environment.beginReading()
                 // A commit may have ended, and the overlay not have heard of it yet.
-                let overlay = state.upcoming.flatMap { transaction.id > $0.base ? $0.overlay : nil } ?? state.overlay
+                let overlay =
+                    state.upcoming.flatMap { transaction.id > $0.base ? $0.overlay.view : nil } ?? state.overlay.view
                 return LMDBSnapshot(environment, transaction, state.families, overlay)
             }
         }
 
         // MARK: - Movement
 
-        package func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
+        public func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
 
         public func export(
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
@@ -381,7 +383,7 @@
                 storageBytes: directoryBytes(path), reusableBytes: reusable, isStalled: false)
         }
 
-        package func freeExtents() throws(EngineError) -> FreeExtents {
+        public func freeExtents() throws(EngineError) -> FreeExtents {
             guard let snapshot = try snapshot() as? LMDBSnapshot else { throw .closed }
             defer { snapshot.close() }
             return try snapshot.freeExtents()
@@ -398,18 +400,18 @@
             }
         }
 
-        package var rewriteBlocksWrites: Bool { true }
-        package var skippedTombstones: Int { compactor.skipped }
+        public var rewriteBlocksWrites: Bool { true }
+        public var skippedTombstones: Int { compactor.skipped }
 
         /// Open snapshots keep reading the old file, whose space is freed when the last of them closes.
-        package func rewrite(_ progress: CompactionProgress) throws(EngineError) {
+        public func rewrite(_ progress: CompactionProgress) throws(EngineError) {
             guard !isReadOnly else { throw .unsupported("compacting a read-only engine") }
             try compact()
             try locked { (environment) throws(EngineError) in
                 let directory: String = "\(path)/\(LMDBRewrite.directoryName)"
                 defer { removeTree(directory, itself: true) }
                 let families: FamilyMap<MDB_dbi> = state.withLock { $0.families }
-                let source: LMDBSnapshot = LMDBSnapshot(environment, try environment.beginReading(), families, .none)
+                let source: LMDBSnapshot = LMDBSnapshot(environment, try environment.beginReading(), families, .empty)
                 defer { source.close() }
                 try LMDBRewrite(source: source, families: families.families, progress: progress).write(
                     to: directory, mapBytes: mapBytes

@@ -32,7 +32,7 @@
         private let idle = Mutex<[UnsafeSendablePointer]>([])
         private static let idleMax = 16
         /// Open snapshots, numbered in the order in which they began, with the transactions that they see.
-        private let readers = Mutex<(next: UInt64, open: [UInt64: Int])>((1, [:]))
+        private let readers = Mutex<(next: UInt64, open: [(serial: UInt64, id: Int)])>((1, []))
         private static let databasesMax: UInt32 = 8192
         struct UnsafeSendablePointer: @unchecked Sendable { let value: OpaquePointer }
 
@@ -168,9 +168,9 @@
 
         /// The number that the next snapshot gets; every open one has a lower number.
         var nextReader: UInt64 { readers.withLock { $0.next } }
-        var oldestReader: UInt64 { readers.withLock { $0.open.keys.min() ?? .max } }
+        var oldestReader: UInt64 { readers.withLock { $0.open.first?.serial ?? .max } }
         /// Pages that later transactions have freed are still in use.
-        var oldestReadTransaction: Int { readers.withLock { $0.open.values.min() ?? .max } }
+        var oldestReadTransaction: Int { readers.withLock { $0.open.map(\.id).min() ?? .max } }
 
         /// `serial` is the snapshot's number.
         func beginReading() throws(EngineError) -> (raw: OpaquePointer, id: Int, serial: UInt64) {
@@ -178,7 +178,7 @@
             let id = mdb_txn_id(raw)
             let serial = readers.withLock { readers in
                 defer { readers.next += 1 }
-                readers.open[readers.next] = id
+                readers.open.append((readers.next, id))
                 return readers.next
             }
             return (raw, id, serial)
@@ -197,7 +197,7 @@
 
         func endReading(_ transaction: OpaquePointer, serial: UInt64) {
             mdb_txn_reset(transaction)
-            readers.withLock { $0.open[serial] = nil }
+            readers.withLock { $0.open.removeAll { $0.serial == serial } }
             let isKept = idle.withLock { idle in
                 guard idle.count < Self.idleMax else { return false }
                 idle.append(UnsafeSendablePointer(value: transaction))

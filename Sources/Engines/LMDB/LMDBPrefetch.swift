@@ -10,6 +10,7 @@
 
         private var chunk: UInt = 0
         private var bytesInChunk: Int = 0
+        private var requested: Range<UInt> = 0..<0
 
         @inline(__always)
         static func willRead(_ value: UnsafeRawBufferPointer) {
@@ -27,7 +28,9 @@
             bytesInChunk += keyBytes + value.count
             guard bytesInChunk >= Self.chunkBytes / 4 else { return }
             bytesInChunk = .min
-            Self.request(from: address, bytes: 2 * Self.chunkBytes)
+            let start = requested.contains(address) ? requested.upperBound : chunk * Self.chunkBytes
+            requested = chunk * Self.chunkBytes..<(chunk + 2) * Self.chunkBytes
+            if start < requested.upperBound { Self.request(from: start, bytes: requested.upperBound - start) }
         }
 
         private static func request(from address: UInt, bytes: UInt) {

@@ -8,13 +8,13 @@
         private let transaction: OpaquePointer
         private let serial: UInt64
         private let families: FamilyMap<MDB_dbi>
-        private var overlay: Overlay
+        @exclusivity(unchecked) private var overlay: OverlayView
         private let isClosed = Atomic<Bool>(false)
 
         init(
             _ environment: LMDBEnvironment, _ transaction: (raw: OpaquePointer, id: Int, serial: UInt64),
             _ families: FamilyMap<MDB_dbi>,
-            _ overlay: Overlay
+            _ overlay: OverlayView
         ) {
             self.environment = environment
             self.transaction = transaction.raw
@@ -28,7 +28,7 @@
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
             // Whoever writes next would have to copy what is still looked at.
-            overlay = .none
+            overlay = .empty
             environment.endReading(transaction, serial: serial)
         }
 
@@ -148,6 +148,8 @@
             var key = MDB_val()
             var value = MDB_val()
             var isInFile = true
+            /// The last row came from `longKeys`, which has not advanced yet.
+            var isOnLongKey: Bool = false
             var prefetch: LMDBPrefetch = LMDBPrefetch()
         }
 
@@ -155,15 +157,15 @@
         private let cursor: OpaquePointer
         private let place: UnsafeMutablePointer<Place>
         private let longKeys: LMDBLongKeyCursor?
-        private var walk: OverlayWalk
+        @exclusivity(unchecked) private var walk: OverlayWalk
         private let lower: [UInt8]
         private let upper: [UInt8]?
         private let reverse: Bool
         private let contents: CursorContents
-        private(set) var valueBytesRead = 0
+        @exclusivity(unchecked) private(set) var valueBytesRead = 0
 
         init(
-            _ owner: LMDBSnapshot, _ dbi: MDB_dbi, _ overlay: Overlay, _ family: FamilyID, lower: [UInt8],
+            _ owner: LMDBSnapshot, _ dbi: MDB_dbi, _ overlay: OverlayView, _ family: FamilyID, lower: [UInt8],
             upper: [UInt8]?,
             reverse: Bool, _ contents: CursorContents
         ) throws(EngineError) {
@@ -233,6 +235,7 @@
         }
 
         /// LMDB gives the place of a value without touching it: large ones have pages of their own.
+        @inline(__always)
         private func checkedValue() throws(EngineError) -> UnsafeRawBufferPointer {
             guard contents == .pairs else { return .noValue }
             let key = place.pointee.key.buffer
@@ -247,11 +250,19 @@
         func next<Result>(
             _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) throws(EngineError) -> Result? {
-            if walk.isEmpty, longKeys == nil { return try nextInFile(body) }
+            guard let row = try advance() else { return nil }
+            defer { extendLifetime(self) }
+            return body(row.key, row.value)
+        }
+
+        /// Not generic, because generic code would look up type metadata for each row.
+        private func advance() throws(EngineError) -> CursorRow? {
+            if walk.isEmpty, longKeys == nil { return try nextInFile() }
+            if exchange(&place.pointee.isOnLongKey, with: false) { try longKeys?.advance() }
             while true {
                 let long = longKeysIfNext
                 switch walk.turn(long?.key ?? (place.pointee.isInFile ? place.pointee.key.buffer : nil)) {
-                case .file: return if let long { try next(of: long, body) } else { try nextInFile(body) }
+                case .file: return if let long { try next(of: long) } else { try nextInFile() }
                 case .end: return nil
                 case .overlay(let hidesFile):
                     if hidesFile, let long {
@@ -259,7 +270,7 @@
                     } else if hidesFile {
                         try step(reverse ? MDB_PREV : MDB_NEXT)
                     }
-                    if let shown = walk.take(body) { return shown }
+                    if let shown = walk.take() { return shown }
                 }
             }
         }
@@ -271,23 +282,19 @@
                 ? longKeys : nil
         }
 
-        private func next<Result>(
-            of long: LMDBLongKeyCursor, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
-        ) throws(EngineError) -> Result? {
+        private func next(of long: LMDBLongKeyCursor) throws(EngineError) -> CursorRow? {
             guard let key = long.key, !walk.isOver(key) else { return nil }
             let value = contents == .pairs ? try long.value() : .noValue
             valueBytesRead += value.count
-            let result = body(key, value)
-            try long.advance()
-            return result
+            place.pointee.isOnLongKey = true
+            return (key, value)
         }
 
         @inline(__always)
-        private func nextInFile<Result>(
-            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
-        ) throws(EngineError) -> Result? {
+        private func nextInFile() throws(EngineError) -> CursorRow? {
             guard place.pointee.isInFile, !walk.isOver(place.pointee.key.buffer) else { return nil }
-            let result = body(place.pointee.key.buffer, try checkedValue())
+            // Mapped pages stay valid until the transaction ends.
+            let result = (place.pointee.key.buffer, try checkedValue())
             try step(reverse ? MDB_PREV : MDB_NEXT)
             return result
         }

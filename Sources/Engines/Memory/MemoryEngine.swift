@@ -24,8 +24,7 @@ public final class MemoryEngine: StorageEngine {
 
     public init() {}
 
-    public var kind: EngineKind { .memory }
-    public var capabilities: EngineCapabilities { EngineCapabilities(formats: [ChunkFormat.portable]) }
+    public var name: EngineName { .memory }
 
     // MARK: - Faults
 
@@ -103,8 +102,6 @@ public final class MemoryEngine: StorageEngine {
         }
     }
 
-    public func reclaim() throws(EngineError) -> Bool { false }
-
     /// Creating and dropping are durable at once, and so is everything before them.
     private static func settle(_ state: inout State) {
         state.synced = state.families
@@ -156,22 +153,6 @@ public final class MemoryEngine: StorageEngine {
         try withOpen { (state) throws(EngineError) in MemorySnapshot(state.families, state.damage) }
     }
 
-    public func export(
-        _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
-    ) throws(EngineError) -> FamilyManifest {
-        guard format == ChunkFormat.portable else { throw .unsupported("export format \(format)") }
-        return try PortableExport.write(family, from: snapshot, to: directory)
-    }
-
-    public func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError) {
-        try checkLoadable(manifest, from: directory, into: family)
-        try PortableExport.load(manifest, from: directory, with: MemoryLoader(self, family))
-    }
-
-    public func checkpoint(to directory: String) throws(EngineError) {
-        throw .unsupported("checkpoint of an engine in memory")
-    }
-
     public func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics {
         try withOpen { (state) throws(EngineError) in
             guard let rows = state.families[family] else { throw .familyMissing(family) }
@@ -180,38 +161,13 @@ public final class MemoryEngine: StorageEngine {
         }
     }
 
-    public func statistics() throws(EngineError) -> EngineStatistics {
-        try withOpen { (state) throws(EngineError) in EngineStatistics(storageBytes: 0, isStalled: false) }
-    }
-
     public func sync() throws(EngineError) {
         try withOpen { (state) throws(EngineError) in Self.settle(&state) }
     }
 
-    public func compact() throws(EngineError) {}
-
     public func close() throws(EngineError) {
         state.withLock { $0.isClosed = true }
     }
-}
-
-private final class MemoryLoader: FamilyLoader {
-    private let engine: MemoryEngine
-    private let family: FamilyID
-    private var batch = WriteBatch()
-
-    init(_ engine: MemoryEngine, _ family: FamilyID) {
-        self.engine = engine
-        self.family = family
-    }
-
-    func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
-        batch.put(family, key: key, value: value)
-    }
-
-    func finish() throws(EngineError) { try engine.write(batch, durability: .synced) }
-
-    func abandon() {}
 }
 
 final class MemorySnapshot: ReadSnapshot {

@@ -2,11 +2,9 @@ internal import Glibc
 
 /// Opening an engine for writing replays and deletes its WAL. Everything that can refuse a directory therefore runs
 /// first, on a read-only engine.
-extension EngineKind {
+extension EngineName {
     /// Bounds the page checks of LMDB and SQLite, so that a large store still starts promptly.
-    private static let pageCheckTime: Duration = .seconds(5)
-
-    package var lacksPageChecksums: Bool { self == .lmdb || self == .sqlite }
+    static let pageCheckTime: Duration = .seconds(5)
 
     /// Verifies a directory that has been written before, then opens it for writing. A refusal changes no file.
     ///
@@ -41,20 +39,7 @@ extension EngineKind {
     package func openCheckingPages(_ directory: String, scratch: String? = nil, bytesMax: UInt64 = .max)
         throws(EngineError) -> any StorageEngine
     {
-        #if LMDB
-            if self == .lmdb {
-                try LMDBFile.check(
-                    directory: directory, isWritten: false, treesUntil: .now + Self.pageCheckTime, bytesMax: bytesMax)
-            }
-        #endif
-        #if SQLite
-            if self == .sqlite {
-                let engine: SQLiteEngine = try SQLiteEngine(
-                    path: directory, readOnly: true, busyTimeout: SQLiteConnection.busyTimeout, scratchPath: scratch)
-                try SQLiteIntegrity.check(engine.file, until: .now + Self.pageCheckTime, bytesMax: bytesMax)
-                return engine
-            }
-        #endif
+        if let open = descriptor?.openCheckingPages { return try open(directory, scratch, bytesMax) }
         var tuning: EngineTuning = EngineTuning()
         tuning.readsAhead = bytesMax == .max
         return try open(directory, readOnly: true, tuning: tuning)

@@ -5,7 +5,7 @@
         /// The sequence number and type that RocksDB adds to a key.
         private static let keySuffixBytes: Int = 8
 
-        package func files() throws(EngineError) -> EngineFiles {
+        public func files() throws(EngineError) -> EngineFiles {
             let (database, families) = try opened()
             var memtable = EngineFiles.Level(name: "memtable")
             var levels: [Int32: EngineFiles.Level] = [:]
@@ -32,7 +32,7 @@
         }
 
         /// Assumes the compression ratio of the family's tables, and no compression if it has none.
-        package func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
+        public func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
             let (database, families) = try opened()
             guard let handle = families[family] else { throw .familyMissing(family) }
             let sums = database.tableProperties(of: handle, level: nil)

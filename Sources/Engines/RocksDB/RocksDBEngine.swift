@@ -38,6 +38,8 @@
         private let memtableLimit: Mutex<RocksDBMemtableLimit>
         private let compactionDamage: Mutex<RocksDBCompactionDamage> = Mutex(RocksDBCompactionDamage())
 
+        public var name: EngineName { .rocksdb }
+        public var directory: String? { path }
         public var kind: EngineKind { .rocksdb }
         public var capabilities: EngineCapabilities {
             // What is in memory must be flushed before a log file can go; a flush that finds no room may even abort the
@@ -120,13 +122,13 @@
 
         // MARK: - Damage
 
-        package var damagedFamilies: [FamilyID: EngineError] {
+        public var damagedFamilies: [FamilyID: EngineError] {
             guard let (database, families) = try? opened() else { return [:] }
             compactionDamage.withLock { $0.update(database, families) }
             return families.families.reduce(into: [:]) { $0[$1] = families[$1]?.damage }
         }
 
-        package func tolerateDamage(outside essential: Set<FamilyID>) {
+        public func tolerateDamage(outside essential: Set<FamilyID>) {
             compactionDamage.withLock { $0.essential = essential }
         }
 
@@ -409,10 +411,10 @@
             compactor.reclaimSpace()
         }
 
-        package var rewriteBlocksWrites: Bool { false }
-        package var skippedTombstones: Int { compactor.skipped }
+        public var rewriteBlocksWrites: Bool { false }
+        public var skippedTombstones: Int { compactor.skipped }
 
-        package func rewrite(_ progress: CompactionProgress) throws(EngineError) {
+        public func rewrite(_ progress: CompactionProgress) throws(EngineError) {
             _ = try opened()
             try compactor.compactAll(progress)
         }

@@ -172,6 +172,18 @@
             return made
         }
 
+        /// A prepared statement for the caller alone, who returns it with `keep`.
+        func takeStatement(_ sql: String) throws(EngineError) -> OpaquePointer {
+            if let found = statements.removeValue(forKey: sql) { found } else { try prepare(sql) }
+        }
+
+        func keep(_ statement: OpaquePointer, for sql: String) {
+            sqlite3_reset(statement)
+            sqlite3_clear_bindings(statement)
+            if statements.count >= Self.statementsMax / 8 { sqlite3_finalize(statements.popFirst()?.value) }
+            sqlite3_finalize(statements.updateValue(statement, forKey: sql))
+        }
+
         /// A prepared statement about a family, reset and ready to be bound.
         package func statement(_ purpose: Purpose, _ family: FamilyID) throws(EngineError) -> OpaquePointer {
             let key = FamilyStatement(purpose: purpose, family: family)

@@ -14,13 +14,13 @@
                 free: Int(connection.integer("PRAGMA freelist_count")))
         }
 
-        package func files() throws(EngineError) -> EngineFiles {
+        public func files() throws(EngineError) -> EngineFiles {
             EngineFiles(
                 diskBytes: directoryBytes(path), walBytes: directoryBytes(path, suffix: "-wal"), pages: try pages())
         }
 
         /// A family is a table and an index of its keys.
-        package func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
+        public func compactedSize(of family: FamilyID, in files: EngineFiles) throws(EngineError) -> CompactedSize {
             guard let pages = files.pages else { throw .closed }
             return CompactedSize(familyBytes: Double(2 * pages.pageBytes)) { key, value in
                 let cell = Self.cellBytes + key + value + RecordCheck.bytes

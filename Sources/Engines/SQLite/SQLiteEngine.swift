@@ -42,6 +42,8 @@
         /// Where a directory that is only read was linked or copied to.
         private let scratch: String?
 
+        public var name: EngineName { .sqlite }
+        public var directory: String? { path }
         public var kind: EngineKind { .sqlite }
         public var workDone: UInt64 { steps.count }
         public var capabilities: EngineCapabilities {
@@ -422,12 +424,12 @@
         public func snapshot() throws(EngineError) -> any ReadSnapshot {
             guard !readers.isClosed else { throw .closed }
             let connection = try readers.take()
-            let found: Waiting
+            let found: (overlay: OverlayView, upcoming: (base: Int64, overlay: OverlayView)?)
             do throws(EngineError) {
                 // Between the two nothing may leave the overlay for the file.
                 found = try waiting.withLock { (waiting) throws(EngineError) in
                     try connection.beginReading()
-                    return waiting
+                    return (waiting.overlay.view, waiting.upcoming.map { ($0.base, $0.overlay.view) })
                 }
             } catch {
                 readers.give(connection)
@@ -438,7 +440,7 @@
 
         // MARK: - Movement
 
-        package func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
+        public func setLoadRest(_ rest: SliceRest) { loadPace.rest.withLock { $0 = rest } }
 
         public func export(
             _ family: FamilyID, from snapshot: any ReadSnapshot, format: String, to directory: String
@@ -497,7 +499,7 @@
                         bytes: UInt64(
                             try connection.integer("SELECT coalesce(sum(length(k) + length(v)), 0) FROM \(table)")))
                 }
-                return try overlay.statistics(of: family, inFile: inFile) { (key) throws(EngineError) in
+                return try overlay.view.statistics(of: family, inFile: inFile) { (key) throws(EngineError) in
                     let statement = try connection.statement(.has, family)
                     defer { sqlite3_reset(statement) }
                     return key.withUnsafeBytes { bytes in

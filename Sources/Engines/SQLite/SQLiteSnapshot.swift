@@ -6,13 +6,15 @@
     final class SQLiteSnapshot: ReadSnapshot, @unchecked Sendable {
         private let connection: SQLiteConnection
         private let readers: SQLiteReaders
-        private var overlay: Overlay
-        private let isClosed = Atomic<Bool>(false)
+        @exclusivity(unchecked) private var overlay: OverlayView
+        fileprivate let isClosed = Atomic<Bool>(false)
+        /// The statements of live cursors. Each would keep the read transaction open for the connection's next user.
+        private var statements: [(raw: OpaquePointer, sql: String)] = []
 
         /// - Parameter upcoming: the overlay, if the transaction sees more steps than `base`.
         init(
-            _ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: Overlay,
-            or upcoming: (base: Int64, overlay: Overlay)?
+            _ connection: SQLiteConnection, _ readers: SQLiteReaders, _ overlay: OverlayView,
+            or upcoming: (base: Int64, overlay: OverlayView)?
         ) throws(EngineError) {
             self.connection = connection
             self.readers = readers
@@ -27,8 +29,21 @@
         func close() {
             guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
             // Whoever writes next would have to copy what is still looked at.
-            overlay = .none
+            overlay = .empty
+            for (raw, sql) in statements { connection.keep(raw, for: sql) }
             readers.give(connection)
+        }
+
+        fileprivate func statement(_ sql: String) throws(EngineError) -> OpaquePointer {
+            let raw = try connection.takeStatement(sql)
+            statements.append((raw, sql))
+            return raw
+        }
+
+        fileprivate func release(_ statement: OpaquePointer) {
+            guard !isClosed.load(ordering: .acquiring), let index = statements.lastIndex(where: { $0.raw == statement })
+            else { return }
+            connection.keep(statement, for: statements.remove(at: index).sql)
         }
 
         /// The schema is part of the snapshot: a table that isn't there can't be prepared.
@@ -89,14 +104,14 @@
         /// Bound without a copy: must live as long as the statement.
         private let bounds: UnsafeMutableRawBufferPointer
         private let contents: CursorContents
-        private(set) var valueBytesRead = 0
-        private var isDone = false
-        private var walk: OverlayWalk
-        /// With an overlay: the statement stands on a row that has not been shown.
-        private var isOnRow = false
+        @exclusivity(unchecked) private(set) var valueBytesRead = 0
+        @exclusivity(unchecked) private var isDone = false
+        @exclusivity(unchecked) private var walk: OverlayWalk
+        /// The statement stands on a row that has not been shown.
+        @exclusivity(unchecked) private var isOnRow = false
 
         init(
-            _ owner: SQLiteSnapshot, _ connection: SQLiteConnection, _ family: FamilyID, _ overlay: Overlay,
+            _ owner: SQLiteSnapshot, _ connection: SQLiteConnection, _ family: FamilyID, _ overlay: OverlayView,
             lower: [UInt8], upper: [UInt8]?, reverse: Bool, _ contents: CursorContents
         ) throws(EngineError) {
             self.owner = owner
@@ -106,9 +121,9 @@
             let end = upper == nil ? "" : " AND k < ?2"
             // SQLite reads the overflow pages of a row for the columns that are asked for; the key is never on one.
             let columns = contents == .pairs ? "k, v, c" : "k"
-            statement = try connection.prepare(
+            let sql =
                 "SELECT \(columns) FROM \(SQLiteEngine.table(family)) WHERE k >= ?1\(end) ORDER BY k\(reverse ? " DESC" : "")"
-            )
+            statement = try owner.statement(sql)
             bounds = UnsafeMutableRawBufferPointer.allocate(
                 byteCount: max(1, lower.count + (upper?.count ?? 0)), alignment: 1)
             bounds.copyBytes(from: lower + (upper ?? []))
@@ -117,35 +132,42 @@
                 connection.bind(
                     statement, 2, UnsafeRawBufferPointer(rebasing: bounds[lower.count..<lower.count + upper.count]))
             }
+            // A cached statement notices only now that its table was dropped.
+            isOnRow = try step()
         }
 
         deinit {
-            sqlite3_finalize(statement)
+            owner.release(statement)
             bounds.deallocate()
         }
 
         func next<Result>(
             _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) throws(EngineError) -> Result? {
-            if walk.isEmpty { return try step() ? try show(body) : nil }
+            guard let row = try advance() else { return nil }
+            defer { extendLifetime(self) }
+            return body(row.key, row.value)
+        }
+
+        private func advance() throws(EngineError) -> CursorRow? {
+            if owner.isClosed.load(ordering: .relaxed) { throw .closed }
             while true {
                 if !isOnRow { isOnRow = try step() }
+                if walk.isEmpty { return try takeRow() }
                 switch walk.turn(isOnRow ? SQLiteConnection.column(statement, 0) : nil) {
-                case .file: return try takeRow(body)
+                case .file: return try takeRow()
                 case .end: return nil
                 case .overlay(let hidesFile):
                     if hidesFile { isOnRow = false }
-                    if let shown = walk.take(body) { return shown }
+                    if let shown = walk.take() { return shown }
                 }
             }
         }
 
-        private func takeRow<Result>(
-            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
-        ) throws(EngineError) -> Result? {
+        private func takeRow() throws(EngineError) -> CursorRow? {
             guard isOnRow else { return nil }
             isOnRow = false
-            return try show(body)
+            return try show()
         }
 
         /// Goes to the table's next row; false at its end.
@@ -158,17 +180,15 @@
         }
 
         @inline(__always)
-        private func show<Result>(
-            _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
-        ) throws(EngineError) -> Result {
+        private func show() throws(EngineError) -> CursorRow {
             let key = SQLiteConnection.column(statement, 0)
-            guard contents == .pairs else { return body(key, .noValue) }
+            guard contents == .pairs else { return (key, .noValue) }
             let value = SQLiteConnection.column(statement, 1)
             guard sqlite3_column_int64(statement, 2) == Int64(RecordCheck.checksum(key, value)) else {
                 throw .corruption(place: "the value of key \(describe(Array(key))) fails its checksum")
             }
             valueBytesRead += value.count
-            return body(key, value)
+            return (key, value)
         }
     }
 #endif

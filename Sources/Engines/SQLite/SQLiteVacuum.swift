@@ -40,10 +40,10 @@
     extension SQLiteEngine: CompactableEngine {
         private static let checkpointAttempts: Int = 100
 
-        package var rewriteBlocksWrites: Bool { true }
-        package var skippedTombstones: Int { compactor.skipped }
+        public var rewriteBlocksWrites: Bool { true }
+        public var skippedTombstones: Int { compactor.skipped }
 
-        package func rewrite(_ progress: CompactionProgress) throws(EngineError) {
+        public func rewrite(_ progress: CompactionProgress) throws(EngineError) {
             while try reclaim() { try progress.advance(by: 0) }
             try applyOverlay()
             var rows: UInt64 = 0

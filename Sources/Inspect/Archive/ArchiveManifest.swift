@@ -33,7 +33,7 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
         public var gid: GroupID
         /// The replica that it was taken from.
         public var nodeId: UInt64
-        public var engine: EngineKind
+        public var engine: EngineName
         public var appliedIndex: UInt64
         public var appliedTerm: UInt64
         /// Of a node that served: "leader", which had everything that was acknowledged before, or "follower".
@@ -47,7 +47,7 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
         public var families: [Family]
 
         public init(
-            role: String, gid: GroupID, nodeId: UInt64, engine: EngineKind, appliedIndex: UInt64, appliedTerm: UInt64,
+            role: String, gid: GroupID, nodeId: UInt64, engine: EngineName, appliedIndex: UInt64, appliedTerm: UInt64,
             logTimeMs: UInt64, header: FamilyManifest.File, families: [Family], servedAs: String? = nil
         ) {
             self.servedAs = servedAs

@@ -36,7 +36,7 @@ public final class ArchiveWriter {
 
     /// Adds a group whose families, in the order of the header, lie in the directories that `makeFamily` made.
     public func add(
-        role: String, gid: GroupID, nodeId: UInt64, engine: EngineKind, header: SnapshotHeader,
+        role: String, gid: GroupID, nodeId: UInt64, engine: EngineName, header: SnapshotHeader,
         families: [FamilyManifest], servedAs: String? = nil, notApplied: UInt64 = 0
     ) throws(EngineError) {
         invariant(header.families.count == families.count, "families don't match their header")

@@ -10,7 +10,7 @@ public protocol GroupExport: Sendable {
     var role: String { get }
     var gid: GroupID { get }
     var nodeId: UInt64 { get }
-    var engine: EngineKind { get }
+    var engine: EngineName { get }
     /// "leader": everything that was acknowledged before is in. "follower": what that node had applied.
     var servedAs: String { get }
     /// A snapshot header (docs/reference/formats.md).

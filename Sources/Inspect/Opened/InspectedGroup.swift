@@ -13,7 +13,7 @@ public struct InspectedGroup {
     public let hasLog: Bool
     /// The replica that it is of; `nil` if the directory doesn't say.
     public let nodeId: UInt64?
-    public let engine: EngineKind?
+    public let engine: EngineName?
 
     public var gid: GroupID { layout.gid }
     public var isController: Bool { role == "controller" }

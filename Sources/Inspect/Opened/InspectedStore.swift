@@ -27,7 +27,7 @@ public final class InspectedStore {
     /// Of an archive.
     public let archive: Archive?
     /// Of a directory.
-    public let engineKind: EngineKind?
+    public let engineName: EngineName?
 
     private let lock: NodeDirectory.ReadingLock?
     let engine: (any StorageEngine)?
@@ -49,7 +49,7 @@ public final class InspectedStore {
             let archive = try Archive(place.path)
             self.archive = archive
             kind = archive.manifest.kind == .backup ? .backup : .snapshot
-            (identity, engineKind, lock, engine, snapshot) = (nil, nil, nil, nil, nil)
+            (identity, engineName, lock, engine, snapshot) = (nil, nil, nil, nil, nil)
             var groups: [InspectedGroup] = []
             let current = ArchiveView.CurrentFamily()
             for group in archive.manifest.groups {
@@ -68,10 +68,10 @@ public final class InspectedStore {
             lock = try NodeDirectory.lockForReading(place.path)
             let identity = try NodeDirectory.identity(at: place.path)
             self.identity = identity
-            guard let kind = identity?.engine ?? found else {
+            guard let kind = identity?.engineName ?? found else {
                 throw .corruption(place: "\(place.path): engine/ holds no engine's files; restore it from a copy")
             }
-            engineKind = kind
+            engineName = kind
             progress.enter("the engine's files, to open them")
             let engine = try kind.open("\(place.path)/engine", readOnly: true)
             self.engine = engine
@@ -88,7 +88,8 @@ public final class InspectedStore {
 
     /// The one file that holds a directory's rows, or else the store's own path.
     package static func dataPath(_ path: String) -> String {
-        guard let place = try? StorePlace(path), case .directory(let kind) = place.kind, let name = kind?.dataFileName
+        guard let place = try? StorePlace(path), case .directory(let kind) = place.kind,
+            let name = kind?.descriptor?.dataFileName
         else { return path }
         return "\(place.path)/engine/\(name)"
     }
@@ -100,9 +101,9 @@ public final class InspectedStore {
 
     /// Throws if a damaged page of LMDB or SQLite could hide rows from a scan.
     func checkPages(_ progress: ReadProgress) throws(EngineError) {
-        guard let engineKind, engineKind.lacksPageChecksums else { return }
+        guard let engineName, engineName.descriptor?.lacksPageChecksums == true else { return }
         progress.enter("the engine's pages")
-        try engineKind.openCheckingPages("\(path)/engine").close()
+        try engineName.openCheckingPages("\(path)/engine").close()
     }
 
     /// The view over all families of a directory.
@@ -123,7 +124,7 @@ public final class InspectedStore {
         if let archive {
             return archive.manifest.groups.flatMap(\.families).reduce(0) { $0 + $1.manifest.bytes }
         }
-        guard let engine, engine.kind != .sqlite else { return 0 }
+        guard let engine, engine.name.descriptor?.countsByScanning == false else { return 0 }
         return (try? engine.families())?.reduce(0) { sum, family in
             sum + ((try? engine.statistics(of: family).bytes) ?? 0)
         } ?? 0
@@ -148,7 +149,7 @@ struct StorePlace {
     enum Kind {
         case archive
         /// The engine whose files are there, if the directory's own record doesn't say.
-        case directory(EngineKind?)
+        case directory(EngineName?)
     }
 
     private(set) var path: String
@@ -168,7 +169,7 @@ struct StorePlace {
         }
         guard let names = directoryEntries(path) else { throw .io(place: "listing \(path)", errno: errno) }
         // Within a node's directory: its lock lies one above.
-        if !names.contains("FLOTILLA"), EngineKind.found(in: path) != nil {
+        if !names.contains("FLOTILLA"), EngineName.found(in: path) != nil {
             path = Self.parent(of: path)
             guard fileExists("\(path)/engine") else {
                 throw .mismatch("\(given) holds only engine files; put them into a directory as engine/")
@@ -181,8 +182,8 @@ struct StorePlace {
             kind = .archive
         } else if names.contains(Archive.sealName) {
             throw .corruption(place: "\(path) holds a \(Archive.sealName) but no \(Archive.manifestName)")
-        } else if names.contains("FLOTILLA") || EngineKind.found(in: "\(path)/engine") != nil {
-            kind = .directory(EngineKind.found(in: "\(path)/engine"))
+        } else if names.contains("FLOTILLA") || EngineName.found(in: "\(path)/engine") != nil {
+            kind = .directory(EngineName.found(in: "\(path)/engine"))
         } else if names.contains(where: { Self.isGroup($0) && fileExists("\(path)/\($0)/0") }) {
             throw .corruption(place: "\(path) is a snapshot or backup that was never finished; make it again")
         } else if names.contains(UnfinishedOutput.name) {

@@ -16,6 +16,8 @@ public final class ForcedRecovery {
     /// Shards by state, in words; empty for a controller.
     public let shards: [String]
     package let quarantine: Quarantine?
+    /// The first damage that a scan of the rows finds. No other replica will be left to repair it.
+    package let damage: String?
 
     public var identity: DirectoryIdentity { directory.identity }
 
@@ -32,7 +34,7 @@ public final class ForcedRecovery {
         guard let incarnation = Incarnation(hex: identity.incarnation) else {
             throw .corruption(place: "\(path)/FLOTILLA: incarnation")
         }
-        let engine = try identity.engine.openCheckingPages(directory.enginePath)
+        let engine = try identity.engineName.openCheckingPages(directory.enginePath)
         let view = try engine.snapshot()
         defer { view.close() }
         guard let layout = try FamilyTable.layout(of: identity.groupId, in: view) else {
@@ -41,6 +43,7 @@ public final class ForcedRecovery {
         group = try GroupRecovery(layout, id: ReplicaID(identity.nodeId), incarnation: incarnation, in: view)
         notes = try layout.recoveries(in: view)
         quarantine = try Quarantine(layout, in: view)
+        damage = try Self.findDamage(in: group.rows.families, view)
         if group.obstacle == nil {
             // Families that the entries would make get numbers that no family has.
             var number = (try engine.families().map(\.rawValue).max() ?? 0) + 1
@@ -67,6 +70,17 @@ public final class ForcedRecovery {
         shards = identity.role == "controller" ? [] : try Self.describe(GroupReader(layout, in: view))
         view.close()
         try engine.close()
+    }
+
+    private static func findDamage(in families: [String: FamilyID], _ view: any ReadView) throws(EngineError) -> String?
+    {
+        for (name, family) in families.sorted(by: { $0.key < $1.key }) {
+            do { try view.scan(family) { _, _ in true } } catch {
+                guard case .corruption(let place) = error else { throw error }
+                return "\(name): \(place)"
+            }
+        }
+        return nil
     }
 
     private static func describe(_ reader: GroupReader) throws(EngineError) -> [String] {
@@ -109,7 +123,7 @@ public final class ForcedRecovery {
     /// - Parameters:
     ///   - life: a new incarnation, drawn for this.
     ///   - time: Unix milliseconds.
-    ///   - acceptsDamage: serve quarantined shards as they are. Otherwise a replica that has any is refused.
+    ///   - acceptsDamage: serve damaged shards as they are. Otherwise a replica that has any is refused.
     public func force(life: Incarnation, time: Milliseconds, acceptsDamage: Bool = false) throws(EngineError)
         -> RecoveryNote
     {
@@ -122,11 +136,10 @@ public final class ForcedRecovery {
     /// Throws if `force` would refuse the replica.
     package func check(acceptsDamage: Bool) throws(EngineError) {
         if let refusal { throw .mismatch(refusal) }
-        if let quarantine, unfinished == nil, !acceptsDamage {
-            throw quarantine.refusal(
-                for: directory.path,
-                remedy: "recover another node, restore a backup, or give --accept-damage to serve this copy as it is")
-        }
+        guard unfinished == nil, !acceptsDamage else { return }
+        let remedy = "recover another node, restore a backup, or give --accept-damage to serve this copy as it is"
+        if let quarantine { throw quarantine.refusal(for: directory.path, remedy: remedy) }
+        if let damage { throw .corruption(place: "\(directory.path): \(damage); \(remedy)") }
     }
 
     private func rewrite(life: Incarnation, time: Milliseconds) throws(EngineError) -> RecoveryNote {

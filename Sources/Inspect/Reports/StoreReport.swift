@@ -12,7 +12,7 @@ public struct StoreReport: Encodable, Sendable {
     /// Of the archive's or directory's layout.
     public var format: Int?
     public var clusterId: String?
-    public var engine: EngineKind?
+    public var engine: EngineName?
     // Of an archive.
     public var createdAtMs: UInt64?
     public var madeBy: String?
@@ -93,7 +93,7 @@ public struct GroupReport: Encodable, Sendable {
     public var role: String
     public var gid: GroupID
     public var nodeId: UInt64?
-    public var engine: EngineKind?
+    public var engine: EngineName?
     /// Only with a log; a snapshot has neither term nor vote.
     public var term: UInt64?
     public var vote: UInt64?

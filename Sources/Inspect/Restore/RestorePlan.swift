@@ -11,11 +11,11 @@ public struct RestoreTarget: Sendable, Equatable {
     /// HOST:PORT of each group's nodes, in order.
     public var groups: [GroupID: [String]]
     /// Taken in turn by the nodes of each group.
-    public var engines: [EngineKind]
+    public var engines: [EngineName]
     /// The nodes will run without TLS, whatever the original cluster used.
     public var isInsecure: Bool = false
 
-    public init(controllers: [String], groups: [GroupID: [String]], engines: [EngineKind]) {
+    public init(controllers: [String], groups: [GroupID: [String]], engines: [EngineName]) {
         self.controllers = controllers
         self.groups = groups
         self.engines = engines
@@ -34,7 +34,7 @@ public struct RestorePlan: Sendable {
         public var gid: GroupID
         public var id: UInt64
         public var address: String
-        public var engine: EngineKind
+        public var engine: EngineName
         public var incarnation: Incarnation
 
         /// The name of its directory: "controller-0", "group-100-2".
@@ -97,8 +97,8 @@ public struct RestorePlan: Sendable {
     }
 
     private static func check(_ backup: Backup, _ target: RestoreTarget) throws(EngineError) {
-        guard !target.engines.isEmpty, target.engines.allSatisfy({ EngineKind.durable.contains($0) }) else {
-            throw .mismatch("a cluster is restored to rocksdb, lmdb or sqlite; name one with --engine")
+        guard !target.engines.isEmpty, target.engines.allSatisfy({ EngineName.durable.contains($0) }) else {
+            throw .mismatch("a cluster is restored to \(EngineName.choices); name one with --engine")
         }
         guard !target.controllers.isEmpty else {
             throw .mismatch("the controller has no address; give --controllers HOST:PORT,HOST:PORT,…")

@@ -119,7 +119,7 @@ public enum ArchiveMaker {
         }
         if group.isController, let map = try ControllerMachine.map(in: header) { writer.set(configNumber: map.number) }
         try writer.add(
-            role: group.role, gid: group.gid, nodeId: group.nodeId ?? 0, engine: engine.kind, header: header,
+            role: group.role, gid: group.gid, nodeId: group.nodeId ?? 0, engine: engine.name, header: header,
             families: manifests, notApplied: try commandsBehind(header.applied.position.index, in: group.layout, view))
     }
 

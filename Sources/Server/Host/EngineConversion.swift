@@ -17,7 +17,7 @@ package struct EngineConversion: Sendable {
     var isUnfinished: Bool { fileExists(copy) || fileExists(old) }
 
     /// Finishes or discards an interrupted conversion first. Without an engine, it does only that.
-    package func run(to engine: EngineKind?) throws(EngineError) {
+    package func run(to engine: EngineName?) throws(EngineError) {
         for _ in 0...Self.stepsMax {
             let original = try NodeDirectory.identity(at: path)
             // An unreadable copy counts as incomplete, so it cannot keep an intact original from starting.
@@ -25,11 +25,11 @@ package struct EngineConversion: Sendable {
             let state = ConversionState(
                 original: Self.directory(path, original), copy: Self.directory(copy, converted), hasOld: fileExists(old)
             )
-            switch state.next(converts: engine != nil && engine != original?.engine) {
+            switch state.next(converts: engine != nil && engine != original?.engineName) {
             case nil: return
             case .deleteCopy: removeTree(copy, itself: true)
             case .convert, .activateCopy:
-                if let kind = converted?.engine ?? engine {
+                if let kind = converted?.engineName ?? engine {
                     _ = try OfflineCopy.convert(from: path, to: copy, engine: kind)
                 }
             case .setAside: try move(path, to: old)

@@ -19,6 +19,7 @@ package actor HostAgent {
     /// End the pauses of the two loops.
     let supervisionWakeup: Wakeup = Wakeup()
     let reportWakeup: Wakeup = Wakeup()
+    private var firstGroupHandler: (@Sendable () -> Void)?
     var directory: HostDirectory
     var contact: ClusterContact = ClusterContact()
     private(set) var replicas: [String: ReplicaProcess] = [:]
@@ -91,6 +92,13 @@ package actor HostAgent {
         supervisionWakeup.signal()
         monitor?.follow(HostReadiness(of: id, in: registry))
         gateway?.follow(Gateway.Cluster(registry))
+        if let handler = firstGroupHandler.take() { onFirstGroup(handler) }
+    }
+
+    /// Calls `handler` once, as soon as a shard group has joined the cluster.
+    package func onFirstGroup(_ handler: @escaping @Sendable () -> Void) {
+        let hasGroup = registry?.groups.contains { $0.gid != .controller && $0.isJoined } == true
+        if hasGroup { handler() } else { firstGroupHandler = handler }
     }
 
     private func save() {

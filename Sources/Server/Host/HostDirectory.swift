@@ -7,11 +7,11 @@ internal import Glibc
 /// A host's data directory: the file `HOST`, and one node directory for each replica in `replicas/`.
 struct HostDirectory {
     struct Contents: Codable, Equatable {
-        var format: Int = HostDirectory.format
+        var format: Int = 1
         let id: HostID
         var address: String
         /// For new replicas.
-        var engine: EngineKind
+        var engine: EngineName
         var starts: UInt64 = 0
         /// The replicas whose directories have existed. None of them may start empty again.
         var created: Set<String> = []
@@ -19,7 +19,8 @@ struct HostDirectory {
         var registry: HostRegistry?
     }
 
-    private static let format: Int = 1
+    /// Format 2 names an engine that is not built in. Release 0.3.0 would call such a file damaged.
+    private static let format: Int = 2
     private static let fileBytesMax: Int = 16 << 20
 
     let path: String
@@ -37,7 +38,8 @@ struct HostDirectory {
         try makeDirectories(path)
         lock = try DirectoryLock.making(path)
         saved = try Self.read(path)
-        contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .rocksdb)
+        contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .default)
+        try requireEngines()
         guard contents.address == options.address || contents.registry == nil else {
             throw ServeError(
                 "\(path) belongs to the host \(contents.address), not \(options.address); start it at that address, "
@@ -51,6 +53,14 @@ struct HostDirectory {
                 exitCode: 64)
         }
         contents.engine = engine
+    }
+
+    /// A replica that cannot be opened would be replaced, and its directory deleted.
+    private func requireEngines() throws(EngineError) {
+        try contents.engine.requireDescriptor(for: path)
+        for replica in (directoryEntries(replicasPath) ?? []).map({ "\(replicasPath)/\($0)" }) {
+            try (try? NodeDirectory.identity(at: replica))?.engineName.requireDescriptor(for: replica)
+        }
     }
 
     static func read(_ path: String) throws -> Contents? {
@@ -74,6 +84,7 @@ struct HostDirectory {
 
     /// Durably replaces the file if the contents have changed.
     mutating func save() throws {
+        contents.format = EngineKind(rawValue: contents.engine.rawValue) == nil ? 2 : 1
         guard contents != saved else { return }
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys

@@ -8,7 +8,7 @@ package struct HostOptions: Sendable {
     package var join: [String] = []
     package var zone: String = ""
     /// `nil` keeps the engine of the directory.
-    package var engine: EngineKind?
+    package var engine: EngineName?
     package var converts: Bool = false
     /// The host creates a cluster of its own, without `init`.
     package var initializesItself: Bool = false

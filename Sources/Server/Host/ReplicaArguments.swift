@@ -16,7 +16,7 @@ struct ReplicaArguments {
         replica.gid == .controller ? Self.controllerShares : replica.host.map(registry.memoryShares) ?? 1
     }
 
-    func words(directory: String, engine: EngineKind, bootstraps: Bool) throws -> [String] {
+    func words(directory: String, engine: EngineName, bootstraps: Bool) throws -> [String] {
         let port = Address(replica.address)?.port ?? 0
         let listen = Address(host: try options.gateway.validated().host, port: port)
         let peers = bootstraps ? [replica.address] : Set(registry[group: replica.gid]?.addresses ?? []).sorted()

@@ -19,7 +19,7 @@ final class ReplicaProcess {
     private var supervision: ReplicaSupervision = ReplicaSupervision()
     private var running: (process: SupervisedProcess, job: Job)?
     private var stoppingSince: UInt64?
-    private var engine: EngineKind
+    private var engine: EngineName
     private var shares: Int?
     private var restart: HostReport.Replica.Restart?
     /// A failed conversion is not repeated before the host restarts.
@@ -91,7 +91,7 @@ final class ReplicaProcess {
             if let target { log.info("converting replica \(name) from \(engine) to \(target)") }
             return try spawn(.convert, ["host", "convert-replica", "--", path] + (target.map { [$0.rawValue] } ?? []))
         }
-        engine = try NodeDirectory.identity(at: path)?.engine ?? engine
+        engine = try NodeDirectory.identity(at: path)?.engineName ?? engine
         shares = arguments.shares
         try spawn(.serve, arguments.words(directory: path, engine: engine, bootstraps: bootstraps))
     }

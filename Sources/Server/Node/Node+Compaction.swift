@@ -32,20 +32,17 @@ extension Node {
         return status
     }
 
-    func startCompaction() throws(KvError) {
-        guard let engine = engine as? any CompactableEngine else {
-            throw KvError(.failedPrecondition, "the \(options.engine) engine has no files to compact")
-        }
+    func startCompaction() {
         guard let progress = compaction.begin() else { return }
         Task {
             // Catching up from a snapshot would store all data twice and undo the compaction.
             let holding: Task<Void, any Error> = Task {
-                while engine.rewriteBlocksWrites {
+                while compactionStatus.blocksWrites {
                     await holdLogs()
                     try await Task.sleep(for: .seconds(1))
                 }
             }
-            do { try await offloadLong { try self.compact(engine, progress) } } catch {
+            do { try await offloadLong { try self.compact(progress) } } catch {
                 log.error("compaction failed: \(error)")
                 if case EngineError.corruption = error { integrity.suspect() }
                 compaction.state.withLock { $0.status.error = "\(error)" }
@@ -55,11 +52,11 @@ extension Node {
         }
     }
 
-    private func compact(_ engine: any CompactableEngine, _ progress: CompactionProgress) throws(EngineError) {
+    private func compact(_ progress: CompactionProgress) throws(EngineError) {
         let before: UInt64 = try engine.statistics().storageBytes
         compaction.state.withLock { $0.status.bytesBefore = before }
         log.info("compacting \(before >> 20) MiB")
-        try engine.rewrite(progress)
+        try engine.compactFiles(progress)
         let after: UInt64 = try engine.statistics().storageBytes
         compaction.state.withLock { ($0.status.bytesAfter, $0.status.percent) = (after, 100) }
         log.info("compacted \(before >> 20) MiB to \(after >> 20) MiB")

@@ -167,7 +167,7 @@ extension Node: ReplicaTransport {
                 return contents
             }
         }
-        export.source = .init(id: options.id, engine: engine.kind.rawValue, leads: leads)
+        export.source = .init(id: options.id, engine: engine.name.rawValue, leads: leads)
         return export
     }
 

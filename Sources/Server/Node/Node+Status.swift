@@ -25,7 +25,7 @@ extension Node {
             commitIndex: replica?.commit ?? 0, lastApplied: replica?.applied ?? 0,
             firstIndex: replica?.firstIndex ?? 0, lastIndex: replica?.last.index ?? 0,
             leaderID: replica?.leader?.rawValue)
-        status.engine = engine.kind.rawValue
+        status.engine = engine.name.rawValue
         status.version = ServerVersion.current
         status.clusterID = clusterID
         status.obstacle = obstacle

@@ -17,7 +17,7 @@ public struct ServeOptions: Sendable {
     /// Addresses of the controller's nodes (groups only).
     public var controllers: [String]
     public var directory: String
-    public var engine: EngineKind
+    public var engine: EngineName
     /// Where to listen; `nil`: the node's own address in `cluster`.
     public var listen: String?
     /// The address of a managed replica that must not bootstrap. `cluster` then has no positions.
@@ -75,7 +75,7 @@ public struct ServeOptions: Sendable {
     public static let checkRateDefault: Int = 4
 
     public init(
-        id: UInt64, gid: GroupID, cluster: [String], controllers: [String], directory: String, engine: EngineKind,
+        id: UInt64, gid: GroupID, cluster: [String], controllers: [String], directory: String, engine: EngineName,
         listen: String? = nil, shardCount: Int = 64, retainedEntries: UInt64 = 10_000, httpPort: Int? = nil,
         memoryBudgetMebibytes: Int? = nil, moveRateMebibytes: Int? = nil,
         moveTimeoutSeconds: Int = Self.moveTimeoutDefault

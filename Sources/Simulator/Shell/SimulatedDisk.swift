@@ -4,7 +4,7 @@ internal import Engines
 /// fails; a real one keeps all that was written, as a machine does whose processes are killed.
 final class SimulatedDisk {
     private struct Place {
-        var kind: EngineKind
+        var kind: EngineName
         var path: String
     }
 
@@ -22,7 +22,7 @@ final class SimulatedDisk {
     }
 
     /// - Parameter path: a directory that isn't there yet.
-    init(_ kind: EngineKind, at path: String) throws(EngineError) {
+    init(_ kind: EngineName, at path: String) throws(EngineError) {
         try makeDirectories(path)
         memory = nil
         place = Place(kind: kind, path: path)

@@ -33,8 +33,7 @@ struct SimulatorCommand: ParsableCommand {
     @Option(help: "Replay a minimized failure with its printed settings, such as faults=3,skip=1+2.")
     var reduce: String?
     @Flag(inversion: .prefixedNo, help: "Minimize a failure before printing it.") var shrink = true
-    @Option(help: "With --world: put the nodes on rocksdb, lmdb or sqlite, in temporary directories.") var engine:
-        String?
+    @Option(help: "With --world: put the nodes on \(EngineName.choices), in temporary directories.") var engine: String?
     @Option(
         help:
             "With --world: run the bulk-deletes, host-recovery, hosts, many-hosts, hot-shard, long-copy, redis, rolling-wipe, stalled-voter, upgrade or watch scenario."
@@ -77,7 +76,7 @@ struct SimulatorCommand: ParsableCommand {
         if let engine {
             guard isWorld else { throw ValidationError("--engine goes with --world.") }
             guard RealDisks(engine: engine, path: "") != nil else {
-                throw ValidationError("--engine takes rocksdb, lmdb or sqlite, not \"\(engine)\".")
+                throw ValidationError("--engine takes \(EngineName.choices), not \"\(engine)\".")
             }
         }
         _ = isWorld ? try options(of: World.self, 0).seed : try options(of: Simulation.self, 0).seed

@@ -13,7 +13,7 @@ enum FixtureNodes {
     private static let controllerRecord = BootstrapRecord(clusterID: [], gid: 0, membership: members(3, gid: 0))
 
     /// A controller whose log has every command, two of them refused.
-    static func controller(_ path: String, _ kind: EngineKind) throws {
+    static func controller(_ path: String, _ kind: EngineName) throws {
         let node = try StoppedNode(
             path, kind, role: "controller", gid: 0, id: 0, record: controllerRecord, clusterID: clusterID,
             machine: ControllerMachine())
@@ -30,7 +30,7 @@ enum FixtureNodes {
     }
 
     /// A group that serves, has frozen, handed over, taken over, rejected and staged shards, with sessions.
-    static func group(_ path: String, _ kind: EngineKind) throws {
+    static func group(_ path: String, _ kind: EngineName) throws {
         let node = try StoppedNode(
             path, kind, role: "group", gid: 100, id: 1,
             record: BootstrapRecord(clusterID: clusterID, gid: 100, membership: members(3, gid: 100)),

@@ -17,7 +17,7 @@ struct SmallCluster {
     let clusterID: [UInt8]
 
     /// - Parameter now: the leaders' clock. A server that goes on from here has the real one.
-    init(_ root: String, _ kind: EngineKind = .rocksdb, now: Milliseconds = 1_700_000_000_000) throws {
+    init(_ root: String, _ kind: EngineName = .rocksdb, now: Milliseconds = 1_700_000_000_000) throws {
         let record = BootstrapRecord(clusterID: [], gid: 0, membership: members(3, gid: 0))
         clusterID = record.hash
         controller = try StoppedNode(
@@ -97,7 +97,7 @@ func backup(of directories: [String], clusterID: [UInt8], to path: String) throw
             madeBy: "test"))
     for directory in directories {
         let node = try NodeDirectory.openStopped(directory)
-        let engine = try node.identity.engine.open(node.enginePath, readOnly: true)
+        let engine = try node.identity.engineName.open(node.enginePath, readOnly: true)
         let view = try engine.snapshot()
         let layout = try unwrapped(FamilyTable.layout(of: node.identity.groupId, in: view))
         try save(layout, node.identity, engine, view, to: writer)
@@ -119,7 +119,7 @@ func save(
             to: writer.makeFamily(role: identity.role, gid: identity.groupId, number: number))
     }
     try writer.add(
-        role: identity.role, gid: identity.groupId, nodeId: identity.nodeId, engine: identity.engine,
+        role: identity.role, gid: identity.groupId, nodeId: identity.nodeId, engine: identity.engineName,
         header: header,
         families: manifests)
 }

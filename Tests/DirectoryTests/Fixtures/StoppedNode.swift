@@ -24,7 +24,7 @@ final class StoppedNode<Machine: StateMachine> {
 
     /// A founder of the group of these members.
     init(
-        _ path: String, _ kind: EngineKind, role: String, gid: GroupID, id: UInt64, record: BootstrapRecord,
+        _ path: String, _ kind: EngineName, role: String, gid: GroupID, id: UInt64, record: BootstrapRecord,
         clusterID: [UInt8], machine: Machine
     ) throws {
         self.path = path

@@ -6,7 +6,7 @@ import Foundation
 /// LMDB's map is address space, not data, and doesn't count.
 ///
 /// "right", "refused WHEN: ERROR", "lost WHAT" or "wrong WHAT".
-func readDamaged(_ kind: EngineKind, _ directory: String, seed: UInt64) -> String {
+func readDamaged(_ kind: EngineName, _ directory: String, seed: UInt64) -> String {
     limit(__rlimit_resource_t(RLIMIT_DATA.rawValue), to: 1 << 30)
     limit(__rlimit_resource_t(RLIMIT_CPU.rawValue), to: 20)
     limit(__rlimit_resource_t(RLIMIT_CORE.rawValue), to: 0)

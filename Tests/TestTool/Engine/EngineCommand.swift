@@ -16,7 +16,7 @@ import FlotillaEngineFaults
 import Foundation
 
 func runEngineCommand(_ arguments: [String]) throws {
-    guard arguments.count >= 4, let kind = EngineKind(rawValue: arguments[1]), let seed = UInt64(arguments[3]) else {
+    guard arguments.count >= 4, let kind = EngineName(rawValue: arguments[1]), let seed = UInt64(arguments[3]) else {
         FileHandle.standardError.write(Data("usage: test-tool engine VERB ENGINE DIRECTORY SEED [MORE]\n".utf8))
         exit(64)
     }

@@ -4,7 +4,7 @@ import Foundation
 
 /// Fills the disk, looks, makes room by removing `ballast`, and goes on: first in the open engine, then, with the disk
 /// full once more and `ballast`2 removed, after reopening. One line: "right …" or "broken …".
-func fill(_ kind: EngineKind, _ directory: String, seed: UInt64, ballast: String) -> String {
+func fill(_ kind: EngineName, _ directory: String, seed: UInt64, ballast: String) -> String {
     let batches = NumberedBatches(seed: seed, hasRandomValues: true)
     var stage = "opening"
     do {
@@ -81,7 +81,7 @@ private func dropWhileFull(_ engine: any StorageEngine) throws -> Bool {
 
 /// An engine may need room to open. If it doesn't, everything synced must be there.
 private func reopenWhileFull(
-    _ kind: EngineKind, _ directory: String, _ batches: NumberedBatches, _ promises: Promises, last: Int
+    _ kind: EngineName, _ directory: String, _ batches: NumberedBatches, _ promises: Promises, last: Int
 ) throws -> String {
     let engine: any StorageEngine
     do throws(EngineError) { engine = try kind.open(directory) } catch {

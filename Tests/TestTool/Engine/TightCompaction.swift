@@ -17,7 +17,7 @@ struct TightCompaction {
     /// Where each row's value starts in `noise`.
     private var offsets: [Int: Int] = [:]
 
-    init(_ kind: EngineKind, _ directory: String, seed: UInt64) throws {
+    init(_ kind: EngineName, _ directory: String, seed: UInt64) throws {
         engine = try kind.open(directory)
         self.directory = directory
         random = SeededRandom(seed: seed)

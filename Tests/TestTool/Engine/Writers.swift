@@ -3,7 +3,7 @@ import FlotillaEngineFaults
 import Foundation
 
 /// Numbered batches without end.
-func writeUntilKilled(_ kind: EngineKind, _ directory: String, seed: UInt64) throws {
+func writeUntilKilled(_ kind: EngineName, _ directory: String, seed: UInt64) throws {
     let batches = NumberedBatches(seed: seed)
     let engine = try kind.open(directory)
     for family in NumberedBatches.lasting { try engine.createFamily(family) }
@@ -15,7 +15,7 @@ func writeUntilKilled(_ kind: EngineKind, _ directory: String, seed: UInt64) thr
 }
 
 /// Everything that writers do, so many batches of it, after those that are there already.
-func writeAndEnd(_ kind: EngineKind, _ directory: String, seed: UInt64, batches count: Int) throws {
+func writeAndEnd(_ kind: EngineName, _ directory: String, seed: UInt64, batches count: Int) throws {
     let batches = NumberedBatches(seed: seed, turnover: true)
     var engine = try kind.open("\(directory)/engine")
     for family in NumberedBatches.lasting { try engine.createFamily(family) }
@@ -47,7 +47,7 @@ func writeAndEnd(_ kind: EngineKind, _ directory: String, seed: UInt64, batches 
 }
 
 /// Opens what a killed writer left, promises everything that the engine shows, and is killed itself.
-func reopen(_ kind: EngineKind, _ directory: String) throws {
+func reopen(_ kind: EngineName, _ directory: String) throws {
     let engine = try kind.open("\(directory)/engine")
     if Set(try engine.families()).isSuperset(of: NumberedBatches.lasting) {
         say("ready")
@@ -74,7 +74,7 @@ private func turnOver(
             NumberedBatches.families[0], from: snapshot, format: engine.capabilities.formats[0], to: staging)
         // RocksDB gives an ingest a sequence number only while a snapshot is open.
         defer { snapshot.close() }
-        if engine.kind != .rocksdb || passing.rawValue % 2 == 0 { snapshot.close() }
+        if engine.name != .rocksdb || passing.rawValue % 2 == 0 { snapshot.close() }
         try engine.createFamily(loaded)
         try engine.ingest(manifest, from: staging, into: loaded)
         say("loaded \(number - 1) \(loaded.rawValue)")
@@ -89,7 +89,7 @@ private func turnOver(
 }
 
 /// "right N", "refused ERROR" if the engine would not open or read it, or "broken SENTENCE".
-func check(_ kind: EngineKind, _ directory: String, seed: UInt64, _ encoded: String) -> String {
+func check(_ kind: EngineName, _ directory: String, seed: UInt64, _ encoded: String) -> String {
     guard let promises = try? JSONDecoder().decode(Promises.self, from: Data(encoded.utf8)) else {
         return "broken: the promises can't be read"
     }

@@ -22,15 +22,19 @@ public struct EnginesCommand: ParsableCommand {
             Workloads: \(Workload.allCases.map(\.rawValue).joined(separator: ", ")).
 
             Examples:
+              flotilla bench engines --cluster
               flotilla bench engines --work get,scan --html report.html
               flotilla bench engines --from backup --cache-size 1024
             """)
 
-    @Option(help: "Engines: rocksdb, lmdb, sqlite, memory.") var engines = "rocksdb,lmdb,sqlite"
+    @Option(help: "Engines, comma-separated; also memory.") var engines: String = EngineName.durable.map(\.rawValue)
+        .joined(separator: ",")
+    @Flag(help: "Measure through a temporary managed host per engine. It runs write, get and the YCSB workloads.")
+    var cluster: Bool = false
     @Option(help: "Workloads (default: all but memory, portable, ycsb-c and ycsb-f).") var work: String?
     @Option(help: "Value sizes in bytes, 16 to 65536, comma-separated (default: 256).") var valueSizes: String?
-    @Option(help: "Keys per write batch, 1 to 65536, comma-separated.") var batch = "1,32,256"
-    @Option(help: "Seconds per round.") var seconds: Double = BenchPlan().seconds
+    @Option(help: "Keys per write batch, 1 to 65536, comma-separated (default: 1,32,256).") var batch: String?
+    @Option(help: "Seconds per round (default: 0.2, or 2 with --cluster).") var seconds: Double?
     @Option(help: "Rounds per measurement.") var rounds: Int = BenchPlan().rounds
     @Option(help: "Keys to load (default: 100000, at most 512 MiB). With --from, rows to sample (default: all).")
     var keys: Int?
@@ -39,7 +43,8 @@ public struct EnginesCommand: ParsableCommand {
             "Use the rows of this snapshot, backup or stopped node. It is only read.", valueName: "path"),
         transform: ArgumentText.path)
     var from: String?
-    @Option(help: "YCSB clients, and readers in read-while-writing, 1 to 128.") var threads: Int = BenchPlan().threads
+    @Option(help: "YCSB clients, and readers in read-while-writing, 1 to 128 (default: 2, or 32 with --cluster).")
+    var threads: Int?
     @Option(help: "Zipf exponent of those threads' keys, 0 (uniform) to 10.") var zipf: Double = BenchPlan().skew
     @Option(help: "Total size of each engine's caches and write buffers in MiB, divided as on a node; at least 32.")
     var cacheSize: Int = BenchPlan().cacheMebibytes
@@ -94,25 +99,28 @@ public struct EnginesCommand: ParsableCommand {
     /// The plan that the options ask for; what is wrong with one of them is said in a sentence.
     package func makePlan() throws -> BenchPlan {
         var plan = BenchPlan()
-        plan.engines = try list("--engines", engines, "rocksdb, lmdb, sqlite, memory") { EngineKind(rawValue: $0) }
-        if let work {
-            let names = Workload.allCases.map(\.rawValue).joined(separator: ", ")
-            plan.workloads = try list("--work", work, names) { Workload(rawValue: $0) }
+        if cluster, raw || from != nil || batch != nil {
+            throw ValidationError("--raw, --from and --batch apply only to the engines alone; omit them or --cluster.")
         }
+        plan.usesHosts = cluster
+        plan.engines = try list("--engines", engines, of: EngineName.durable + (cluster ? [] : [.memory]))
+        let workloads = cluster ? Workload.throughHost : Workload.allCases
+        plan.workloads =
+            try work.map { try list("--work", $0, of: workloads) } ?? Workload.usual.filter(workloads.contains)
         plan.valueSizes = try list("--value-sizes", valueSizes ?? "256", "numbers from 16 to 65536") {
             Int($0).flatMap { BenchPlan.Limits.valueBytes.contains($0) ? $0 : nil }
         }
-        plan.batches = try list("--batch", batch, "numbers from 1 to 65536") {
+        plan.batches = try list("--batch", batch ?? "1,32,256", "numbers from 1 to 65536") {
             Int($0).flatMap { BenchPlan.Limits.batch.contains($0) ? $0 : nil }
         }
-        plan.seconds = try within("--seconds", seconds, BenchPlan.Limits.seconds)
+        plan.seconds = try within("--seconds", seconds ?? (cluster ? 2 : plan.seconds), BenchPlan.Limits.seconds)
         plan.rounds = try within("--rounds", rounds, BenchPlan.Limits.rounds)
         plan.keys = try keys.map { try within("--keys", $0, BenchPlan.Limits.keys) }
         plan.families = try within("--families", families, BenchPlan.Limits.families)
         plan.fillBytes = try within("--fill-mib", fillMib, BenchPlan.Limits.fillMiB) << 20
         plan.churnSeconds = try within("--churn-seconds", churnSeconds, BenchPlan.Limits.seconds)
         plan.raw = raw
-        plan.threads = try within("--threads", threads, BenchPlan.Limits.threads)
+        plan.threads = try within("--threads", threads ?? (cluster ? 32 : plan.threads), BenchPlan.Limits.threads)
         plan.skew = try within("--zipf", zipf, BenchPlan.Limits.skew)
         plan.cacheMebibytes = try within("--cache-size", cacheSize, EngineTuning.cacheMebibytesRange)
         plan.engineOptions = engineOption
@@ -126,7 +134,7 @@ public struct EnginesCommand: ParsableCommand {
         return plan
     }
 
-    private func tuning(_ engine: EngineKind, among engines: [EngineKind]) throws(ValidationError) -> EngineTuning {
+    private func tuning(_ engine: EngineName, among engines: [EngineName]) throws(ValidationError) -> EngineTuning {
         // A setting that no engine has is kept, so that the parser refuses it.
         let options = engineOption.filter { setting in
             EngineOption.isSupported(setting, by: engine)
@@ -138,6 +146,14 @@ public struct EnginesCommand: ParsableCommand {
                 openFiles: EngineTuning().openFiles, options: options)
         } catch {
             throw ValidationError("--engine-option: \(error).")
+        }
+    }
+
+    private func list<Item: Hashable & RawRepresentable<String>>(_ option: String, _ text: String, of choices: [Item])
+        throws -> [Item]
+    {
+        try list(option, text, choices.map(\.rawValue).joined(separator: ", ")) { word in
+            choices.first { $0.rawValue == word }
         }
     }
 
@@ -184,7 +200,8 @@ public struct EnginesCommand: ParsableCommand {
             throw (error as? BenchError).map { ExitCode($0.exitCode) } ?? Exit.failed
         }
         line.clear()
-        if format == .csv, let table = report.baseline?.table { note(TableOutput.table(table.header, table.rows)) }
+        if format == .csv, let table = report.baseline?.table { note(TableOutput.grouped(table)) }
+        if format != .table { for warning in report.warnings { note("flotilla: warning: \(warning)") } }
         // First: it is there even if nobody takes the table.
         if let html {
             do throws(EngineError) { try InspectFiles.writeReport(HTMLReport(report).text, to: html) } catch {

@@ -33,6 +33,7 @@ package struct Baseline: Decodable, Sendable {
 
     private let environment: [String: String]
     private let results: [Result]
+    private let warnings: [String]?
 
     init(path: String) throws {
         var status = stat()
@@ -48,6 +49,9 @@ package struct Baseline: Decodable, Sendable {
     }
 
     package func requireOverlap(with plan: BenchPlan) throws {
+        guard plan.usesHosts == (environment["through"] != nil) else {
+            throw BenchError("only one of --baseline and this run has --cluster; use it for both or for neither")
+        }
         for cell in plan.valueSizes.flatMap(plan.cells) {
             for subject in plan.subjects
             where match(CellResult(cell, subject, []), hasSource: plan.source != nil) != nil { return }
@@ -58,11 +62,13 @@ package struct Baseline: Decodable, Sendable {
     }
 
     func warnings(for current: [String: String]) -> [String] {
-        Self.settings.filter { environment[$0] != current[$0] }.map { name in
-            let before = String(
-                decoding: TerminalText.escape(Array((environment[name] ?? "not recorded").utf8)), as: UTF8.self)
-            return "the baseline differs in \(name): \(before), now \(current[name] ?? "none")"
-        }
+        // Release 0.3.0 did not record the file system.
+        (Self.settings + ["file system"].filter(environment.keys.contains)).filter { environment[$0] != current[$0] }
+            .map { name in
+                let before = String(
+                    decoding: TerminalText.escape(Array((environment[name] ?? "not recorded").utf8)), as: UTF8.self)
+                return "the baseline differs in \(name): \(before), now \(current[name] ?? "none")"
+            } + (warnings?.isEmpty == false ? ["the baseline was measured on a busy machine"] : [])
     }
 
     func compare(_ current: [CellResult], environment: [String: String]) -> BaselineComparison {

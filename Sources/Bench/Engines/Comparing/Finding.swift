@@ -10,7 +10,7 @@ package struct Finding: Sendable, Encodable {
 
     /// The findings for each value size. The C libraries and the memory engine are not ranked, since a node can't use them.
     static func all(in results: [CellResult]) -> [Finding] {
-        let ranked = results.filter { $0.access != "raw" && EngineKind.durable.map(\.rawValue).contains($0.engine) }
+        let ranked = results.filter { $0.access != "raw" && EngineName.durable.map(\.rawValue).contains($0.engine) }
         return ranked.map(\.valueBytes).distinct.flatMap { size in
             Measure.all.compactMap { $0.finding(in: ranked.filter { $0.valueBytes == size }) }
         }
@@ -37,7 +37,7 @@ private struct Measure: Sendable {
         Measure(name: "Write p99", unit: "µs", workloads: writes) { $0.p99 },
         Measure(name: "Read p99", unit: "µs", workloads: [.readWhileWriting] + reads + [.getCold]) { $0.p99 },
         Measure(name: "Mixed p99", unit: "µs", workloads: mixes.dropLast()) { $0.p99 },
-        Measure(name: "Disk space", unit: "MiB", workloads: Workload.allCases, label: "after loading") {
+        Measure(name: "Disk space", unit: "MiB", workloads: Workload.allCases, label: "loaded and compacted") {
             $0.loadedDiskBytes.map { Estimate(Double($0) / Double(1 << 20)) }
         },
         Measure(name: "Bytes written", unit: "per byte", workloads: writes + mixes) { result in

@@ -34,7 +34,7 @@ package struct Ranking: Sendable, Encodable, Equatable {
 
     /// Best first.
     let entries: [Entry]
-    /// The leader and every engine that ties with it.
+    /// The leader and the next engines that tie with it. A wide spread does not lift an engine past a better one.
     package let best: [String]
     /// The best engine that does not tie with the leader.
     package let runnerUp: String?
@@ -47,7 +47,7 @@ package struct Ranking: Sendable, Encodable, Equatable {
             higherIsBetter ? $0.estimate.value > $1.estimate.value : $0.estimate.value < $1.estimate.value
         }
         guard let leader = entries.first?.estimate, entries.allSatisfy({ $0.estimate.value > 0 }) else { return nil }
-        best = entries.filter { $0.estimate.ties(with: leader) }.map(\.engine)
+        best = entries.prefix { $0.estimate.ties(with: leader) }.map(\.engine)
         let next = entries.first { !$0.estimate.ties(with: leader) }
         runnerUp = next?.engine
         factor = next.map { max($0.estimate.value, leader.value) / min($0.estimate.value, leader.value) }

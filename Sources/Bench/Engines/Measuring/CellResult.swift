@@ -38,6 +38,8 @@ package struct CellResult: Sendable, Encodable, Equatable {
     var loadedDiskBytes: UInt64?
     var byRound: [RoundSummary]
     var timelineSliceSeconds: Double?
+    /// The share of the cores that other programs used meanwhile.
+    package var foreignLoad: Double?
 
     var throughput: Estimate { Estimate(keysPerSecond, rounds: byRound.map(\.keysPerSecond)) }
     var p99: Estimate { Estimate(p99Microseconds, rounds: byRound.map(\.p99Microseconds)) }
@@ -129,6 +131,8 @@ package struct BenchReport: Sendable, Encodable {
     package let summary: [Finding]
     /// What a reader must know to interpret the figures.
     let notes: [String]
+    /// Reasons to distrust the ranking.
+    package let warnings: [String]
     package let baseline: BaselineComparison?
 
     package init(environment: [String: String], results: [CellResult], notes: [String] = [], baseline: Baseline? = nil)
@@ -138,5 +142,10 @@ package struct BenchReport: Sendable, Encodable {
         self.notes = notes
         self.baseline = baseline?.compare(results, environment: environment)
         summary = Finding.all(in: results)
+        let loads = results.compactMap(\.foreignLoad).filter { $0 >= MachineLoad.busyShare }
+        warnings = loads.sorted().suffix(1).map {
+            "other programs used up to \(Int($0 * 100)) % of the CPU during \(loads.count) of \(results.count) "
+                + "measurements, which can change the winners; repeat the run on an idle machine"
+        }
     }
 }

@@ -42,8 +42,7 @@ func diskReadBytesNow() -> UInt64 { procNumber("/proc/self/io", "read_bytes:") ?
 
 /// The number behind a label in a file of /proc.
 private func procNumber(_ path: String, _ label: String) -> UInt64? {
-    guard let text = try? String(contentsOfFile: path, encoding: .utf8) else { return nil }
-    return procNumber(in: text, label)
+    procNumber(in: procText(path), label)
 }
 
 package func procNumber(in text: String, _ label: String) -> UInt64? {

@@ -5,21 +5,32 @@ struct Column {
 
     /// Columns that would be empty everywhere are left out.
     static func all(for results: [CellResult]) -> [Column] {
-        var columns = [
+        [
             Column(title: "WORK") { $0.workload },
             Column(title: "VALUE") { "\($0.valueBytes) B" },
             Column(title: "BATCH") { $0.batch.map(String.init) ?? "-" },
             Column(title: "DURABILITY") { $0.durability ?? "-" },
             Column(title: "ENGINE") { $0.label },
-            Column(title: "KEYS/S") { Numbers.count($0.keysPerSecond) },
-        ]
+        ] + speed(for: results) + cost(for: results)
+    }
+
+    static func speed(for results: [CellResult]) -> [Column] {
+        var columns = [Column(title: "KEYS/S") { Numbers.count($0.keysPerSecond) }]
+        if results.contains(where: { $0.rounds > 1 }) {
+            columns.append(Column(title: "SPREAD") { $0.rounds > 1 ? $0.throughput.spreadText : "-" })
+        }
         if results.contains(where: { $0.shareOfRaw != nil }) {
             columns.append(Column(title: "OF RAW") { $0.shareOfRaw.map(Numbers.percent) ?? "-" })
         }
-        columns += [
+        return columns + [
             Column(title: "P50 µS") { Numbers.microseconds($0.p50Microseconds) },
             Column(title: "P99 µS") { Numbers.microseconds($0.p99Microseconds) },
             Column(title: "P99.9 µS") { Numbers.microseconds($0.p999Microseconds) },
+        ]
+    }
+
+    static func cost(for results: [CellResult]) -> [Column] {
+        var columns = [
             Column(title: "CPU MS/1000") { Numbers.count($0.cpuMillisecondsPerThousand) },
             Column(title: "WRITTEN/BYTE") { $0.writtenPerUserByte.map(Numbers.count) ?? "-" },
         ]
@@ -30,9 +41,6 @@ struct Column {
             Column(title: "ANON MIB") { Numbers.mebibytes($0.anonymousBytes) },
             Column(title: "DISK MIB") { Numbers.mebibytes($0.diskBytes) },
         ]
-        if results.contains(where: { $0.rounds > 1 }) {
-            columns.append(Column(title: "SPREAD") { $0.rounds > 1 ? $0.throughput.spreadText : "-" })
-        }
         return columns
     }
 }

@@ -1,3 +1,4 @@
+internal import Engines
 internal import FlotillaCommandSupport
 
 /// A report in one file that needs nothing from anywhere else: bars drawn by us, tables beneath, light or dark as
@@ -10,6 +11,7 @@ package struct HTMLReport {
     package var text: String {
         let body = """
             <h1>Engines</h1>
+            \(report.warnings.map { "<p><strong>Warning: \(HTMLPage.escape($0)).</strong></p>" }.joined())
             \(summary)
             \(baseline)
             <p class="legend">\(legend)</p>
@@ -21,9 +23,9 @@ package struct HTMLReport {
     }
 
     private static let style: String = """
-        .rocksdb { color: #2f6fb7; } .lmdb { color: #b5651d; } .sqlite { color: #3c8c57; } .memory { color: #7a5aa6; }
+        .c0 { color: #2f6fb7; } .c1 { color: #b5651d; } .c2 { color: #3c8c57; } .c3 { color: #7a5aa6; }
         @media (prefers-color-scheme: dark) {
-          .rocksdb { color: #6ea8ea; } .lmdb { color: #e0a062; } .sqlite { color: #74c48e; } .memory { color: #b79be0; } }
+          .c0 { color: #6ea8ea; } .c1 { color: #e0a062; } .c2 { color: #74c48e; } .c3 { color: #b79be0; } }
         .other { color: var(--soft); } .raw { opacity: .4; }
         .legend span { margin-right: 1rem; }
         .legend i { display: inline-block; width: .8em; height: .8em; margin-right: .3em; background: currentColor; }
@@ -60,17 +62,16 @@ package struct HTMLReport {
         if report.results.contains(where: { $0.access == "raw" }) {
             text += "Paler bars: the C library called directly. "
         }
-        return text + "Whiskers: the slowest and fastest round. "
-            + "Latency bars: p50, p99 and p99.9 of a call, on a logarithmic scale."
+        return text + "Whiskers: the slowest and fastest round."
     }
 
     private func section(_ workload: String) -> String {
         let results = report.results.filter { $0.workload == workload }
         let plots = results.map(\.condition).distinct.map { condition in
             let group = results.filter { $0.condition == condition }
-            return "<div class=\"plots\">" + BarPlot.throughput(group, caption: "\(condition): keys per second").svg
-                + BarPlot.latency(group, caption: "\(condition): microseconds of a call").svg
-                + TimelinePlot.svg(group, caption: "keys per second of wall time, round by round") + "</div>"
+            return "<div class=\"plots\">" + BarPlot.throughput(group, caption: "Throughput, \(condition)").svg
+                + BarPlot.latency(group, caption: "Latency of a call, \(condition)").svg
+                + TimelinePlot.svg(group, caption: "Throughput over time, round by round") + "</div>"
         }
         return """
             <h2>\(HTMLPage.escape(workload))</h2>
@@ -97,6 +98,6 @@ package struct HTMLReport {
     }
 
     static func color(_ engine: String) -> String {
-        ["rocksdb", "lmdb", "sqlite", "memory"].contains(engine) ? engine : "other"
+        EngineName.durable.firstIndex { $0.rawValue == engine }.map { "c\($0 % 4)" } ?? "other"
     }
 }

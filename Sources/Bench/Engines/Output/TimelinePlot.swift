@@ -40,8 +40,9 @@ package enum TimelinePlot {
         return """
             <figure><svg width="\(Int(width))" height="\(Int(bottom + margin))" role="img" aria-label="\(label)">
             <path class="axis" d="M0 \(margin)H\(width)M0 \(bottom)H\(width)"/>
-            <text class="soft" y="12">\(Numbers.count(peak))</text><text class="soft" y="\(bottom + 14)">0</text>
+            <text class="soft" y="12">\(Numbers.count(peak)) keys/s</text><text class="soft" y="\(bottom + 14)">0</text>
             <text class="soft" x="\(width)" y="\(bottom + 14)" text-anchor="end">\(Numbers.count(Double(slices) * sliceSeconds)) s</text>
+            <text class="soft" x="\(width / 2)" y="\(bottom + 14)" text-anchor="middle">time</text>
             \(lines)</svg><figcaption>\(label)</figcaption></figure>
             """
     }

@@ -1,3 +1,10 @@
+/// Runs the rounds of one subject.
+protocol RoundWorker {
+    /// Calls `waiting` at least once per second.
+    func ask(_ request: WorkerRequest, timeoutSeconds: Double, waiting: () -> Void) throws -> RoundResult?
+    func stop()
+}
+
 /// Runs a plan: for each cell a number of short rounds, and in each round every subject once, so that whatever else
 /// the machine does hits all alike.
 package struct Conductor {
@@ -25,10 +32,12 @@ package struct Conductor {
     }
 
     func run() throws -> [CellResult] {
-        var workers: [SubjectName: WorkerProcess] = [:]
+        var workers: [SubjectName: any RoundWorker] = [:]
         defer { for worker in workers.values { worker.stop() } }
         for subject in plan.subjects {
-            workers[subject] = try WorkerProcess(subject.description, in: place)
+            workers[subject] =
+                plan.usesHosts
+                ? TemporaryHost(subject.engine, plan, in: place) : try WorkerProcess(subject.description, in: place)
         }
         let cells = plan.valueSizes.map(plan.cells)
         let total = cells.reduce(0) { $0 + $1.count }
@@ -53,7 +62,7 @@ package struct Conductor {
     }
 
     private func run(
-        _ cell: Cell, _ workers: [SubjectName: WorkerProcess], _ progress: (SubjectName, Int, Int) -> Void
+        _ cell: Cell, _ workers: [SubjectName: any RoundWorker], _ progress: (SubjectName, Int, Int) -> Void
     ) throws -> [CellResult] {
         // The portable form has no engine in it: one process will do.
         let subjects = cell.workload == .portable ? Array(plan.subjects.prefix(1)) : plan.subjects
@@ -65,6 +74,7 @@ package struct Conductor {
             }
         }
         for subject in subjects { _ = try ask(subject, .prepare, round: -1) }
+        let load = MachineLoad.now
         var measured: [SubjectName: [RoundResult]] = [:]
         for round in (cell.workload.needsWarmUp ? -1 : 0)..<rounds {
             for subject in plan.order(round: max(0, round)) where subjects.contains(subject) {
@@ -72,11 +82,14 @@ package struct Conductor {
                 measured[subject, default: []].append(result)
             }
         }
+        let foreignLoad = MachineLoad.now.foreignShare(since: load)
         for subject in subjects { _ = try ask(subject, .finish, round: rounds - 1) }
         return subjects.compactMap { subject in
             guard let mine = measured[subject], !mine.isEmpty else { return nil }
-            return CellResult(
+            var result = CellResult(
                 cell, subject, mine, raw: subject.isRaw ? nil : measured[SubjectName(subject.engine, isRaw: true)])
+            result.foreignLoad = foreignLoad
+            return result
         }
     }
 }

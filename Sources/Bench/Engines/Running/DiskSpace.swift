@@ -5,6 +5,8 @@ internal import FlotillaCommandSupport
 enum DiskSpace {
     private static let rowOverheadBytes: Int = 16
     private static let journalBytes: Int = 16 << 20
+    /// The Raft logs and reserves of a host.
+    private static let hostBytes: Int = 512 << 20
     static let checkIntervalBytes: Int = 4 << 20
 
     /// Allows twice the data per copy, for half-empty pages and compaction.
@@ -12,7 +14,11 @@ enum DiskSpace {
         let copies = plan.workloads.map(\.dataCopies).max() ?? 0
         let engines = plan.subjects.count { $0.engine != .memory }
         let filled = plan.workloads.contains(.memory) ? 2 * plan.fillBytes : 0
-        return engines * (copies * 2 * (bytes + rows * rowOverheadBytes) + journalBytes) + filled
+        let copy = 2 * (bytes + rows * rowOverheadBytes)
+        if plan.usesHosts { return engines * (2 * copy + hostBytes) }
+        // One engine at a time compacts a copy after loading.
+        return engines * (copies * copy + journalBytes) + (copies > 0 ? max(0, 2 - engines * (copies - 1)) * copy : 0)
+            + filled
     }
 
     /// The log of `log-apply` grows with the engine's speed, so `needed` cannot include it.

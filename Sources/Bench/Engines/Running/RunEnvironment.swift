@@ -24,7 +24,9 @@ enum RunEnvironment {
         if let kernel = try? String(contentsOfFile: "/proc/sys/kernel/osrelease", encoding: .utf8) {
             facts["kernel"] = kernel.trimmed
         }
-        for engine in EngineKind.durable { facts[engine.rawValue] = engine.libraryVersion }
+        for engine in EngineName.durable { facts[engine.rawValue] = engine.descriptor?.libraryVersion }
+        facts["file system"] = fileSystem(of: directory)
+        if plan.usesHosts { facts["through"] = "one managed host per engine, over gRPC" }
         if !plan.engineOptions.isEmpty { facts["engine options"] = plan.engineOptions.sorted().joined(separator: ", ") }
         if let source = plan.source {
             facts["source"] =
@@ -40,12 +42,23 @@ enum RunEnvironment {
                     + "their values are within 2 %."
                 : "One round shows no spread, so a difference may be noise. Raise --rounds."
         ]
+        if plan.usesHosts {
+            return notes + [
+                "Every write is synced, and values do not compress. The clients share the cores with the host. CPU time "
+                    + "is the replica's; memory and disk space are the whole host's, with its Raft logs and reserves.",
+                "The row cache serves repeated reads without the engine. Raise --keys to exceed it.",
+            ]
+        }
         if plan.workloads.contains(where: { $0.dataCopies > 0 }),
             let bytes = plan.valueSizes.map(plan.loadedBytes).max()
         {
             notes.append(
                 "Each engine holds \(humanBytes(UInt64(bytes))) of data. Except in get-cold, the kernel's page cache "
                     + "also serves reads, whatever --cache-size is.")
+        }
+        if plan.raw {
+            notes.append(
+                "OF RAW is the median of the rounds' ratios. It is missing where the library has no such workload.")
         }
         if plan.source == nil {
             notes.append("Generated values compress by half. Use --from to measure your own data.")
@@ -64,6 +77,18 @@ enum RunEnvironment {
                 "Short rounds can miss compactions and checkpoints. Raise --seconds to measure sustained writes.")
         }
         return notes
+    }
+
+    /// The type of the mount that holds a directory, such as ext4.
+    private static func fileSystem(of directory: String) -> String {
+        let file = open(directory, O_RDONLY | O_CLOEXEC)
+        defer { close(file) }
+        guard let id = procNumber(in: procText("/proc/self/fdinfo/\(file)"), "mnt_id:"),
+            let mount = procText("/proc/self/mountinfo").split(separator: "\n").first(where: { $0.hasPrefix("\(id) ") }
+            ),
+            let type = mount.split(separator: " ").drop(while: { $0 != "-" }).dropFirst().first
+        else { return "unknown" }
+        return String(type)
     }
 
     private static func syncTime(in directory: String) throws -> String {

@@ -34,15 +34,17 @@ final class WorkPlace: @unchecked Sendable {
         while isEnding.load(ordering: .relaxed) { sleep(1) }
     }
 
-    func endOnSignal(_ process: ChildProcess) { processes.withLock { $0.append(process) } }
+    func endOnSignal(_ process: ChildProcess) { processes.withLock { $0 = $0.filter(\.isRunning) + [process] } }
 
     /// Keeps the lock until the exit, so that no further worker starts its work.
     private func end(code: Int32) {
         isEnding.store(true, ordering: .relaxed)
         processes.withLock { processes in
-            for process in processes { process.kill() }
+            // A host first stops its replicas.
+            for process in processes { process.terminate() }
             // A process that is still dying may make another file.
             for _ in 0..<Self.exitSecondsMax * 100 where processes.contains(where: \.isRunning) { usleep(10_000) }
+            for process in processes { process.kill() }
             remove()
             ProcessEnd.now(code)
         }

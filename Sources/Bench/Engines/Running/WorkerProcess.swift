@@ -4,7 +4,7 @@ internal import FoundationEssentials
 internal import Glibc
 
 /// A process of this program with one subject. It ends when its input does, so it never outlives the conductor.
-final class WorkerProcess {
+final class WorkerProcess: RoundWorker {
     private static let stopSecondsMax: Int = 60
 
     private let name: String

@@ -58,7 +58,7 @@ package struct SourceCopy: Codable, Sendable {
             return BenchError(error.sentence, exitCode: error.exitCode.rawValue)
         }
         // An archive's errors name files. An engine's may quote the damaged row's key.
-        let isArchive = EngineKind.found(in: path) == nil && !fileExists("\(path)/engine")
+        let isArchive = EngineName.found(in: path) == nil && !fileExists("\(path)/engine")
         return BenchError(
             "\(InspectedStore.dataPath(path)) is damaged: \(isArchive ? place : "found while reading \(stage)"); "
                 + remedy(forDamaged: path),

@@ -8,7 +8,7 @@
     ///
     /// LMDB has no buffered commit that survives a crash. The same promise in C is a transaction that stays open over
     /// many batches, so that is what "buffered" means here; reads see the batches only after `sync`.
-    final class RawLMDB: Subject, @unchecked Sendable {
+    final class RawLMDB: RawSubject, @unchecked Sendable {
         private let environment: OpaquePointer
         private let families = Mutex<[UInt64: MDB_dbi]>([:])
         /// Held by whoever writes: a transaction belongs to its thread.
@@ -142,6 +142,7 @@
             try sync()
             try makeDirectory(directory)
             try lmdb(mdb_env_copy2(environment, directory, 0))
+            try syncFile("\(directory)/data.mdb")
         }
 
         func close() throws {

@@ -4,7 +4,7 @@
     internal import Synchronization
 
     /// RocksDB called in C, with the options of our engine.
-    final class RawRocksDB: Subject, @unchecked Sendable {
+    final class RawRocksDB: RawSubject, @unchecked Sendable {
         private let database: OpaquePointer
         private let options: OpaquePointer
         private let cache: OpaquePointer

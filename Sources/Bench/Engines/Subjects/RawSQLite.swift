@@ -4,7 +4,7 @@
     internal import Synchronization
 
     /// SQLite called in C, with the pragmas of our engine: one connection that writes, others that read.
-    final class RawSQLite: Subject, @unchecked Sendable {
+    final class RawSQLite: RawSubject, @unchecked Sendable {
         private let file: String
         private let tuning: EngineTuning
         private let state: Mutex<State>

@@ -52,27 +52,26 @@ extension SubjectName {
     /// Opens the subject in a directory that exists.
     func open(_ directory: String, tuning: EngineTuning) throws -> any Subject {
         guard isRaw else { return WrappedSubject(try engine.open(directory, tuning: tuning)) }
-        switch engine {
-        case .rocksdb:
-            #if RocksDB
-                return try RawRocksDB(directory, tuning: tuning)
-            #else
-                break
-            #endif
-        case .lmdb:
-            #if LMDB
-                return try RawLMDB(directory, tuning: tuning)
-            #else
-                break
-            #endif
-        case .sqlite:
-            #if SQLite
-                return try RawSQLite(directory, tuning: tuning)
-            #else
-                break
-            #endif
-        case .memory: break
-        }
-        throw BenchError("this program has no C library for \(engine)")
+        guard let type = rawSubjects[engine] else { throw BenchError("this program has no C library for \(engine)") }
+        return try type.init(directory, tuning: tuning)
     }
+}
+
+/// Calls an engine's C library directly, as the baseline of `--raw`.
+protocol RawSubject: Subject {
+    init(_ directory: String, tuning: EngineTuning) throws
+}
+
+var rawSubjects: [EngineName: any RawSubject.Type] {
+    var subjects = [EngineName: any RawSubject.Type]()
+    #if RocksDB
+        subjects[.rocksdb] = RawRocksDB.self
+    #endif
+    #if LMDB
+        subjects[.lmdb] = RawLMDB.self
+    #endif
+    #if SQLite
+        subjects[.sqlite] = RawSQLite.self
+    #endif
+    return subjects
 }

@@ -72,9 +72,11 @@ extension RoundRunner {
         }
     }
 
-    private func forEachFile(_ body: (Int32) -> Void) {
-        for name in directoryEntries(engineDirectory) ?? [] {
-            let file = Glibc.open("\(engineDirectory)/\(name)", O_RDONLY | O_CLOEXEC)
+    private func forEachFile(in folder: String? = nil, _ body: (Int32) -> Void) {
+        let folder = folder ?? engineDirectory
+        for name in directoryEntries(folder) ?? [] {
+            forEachFile(in: "\(folder)/\(name)", body)
+            let file = Glibc.open("\(folder)/\(name)", O_RDONLY | O_CLOEXEC)
             guard file >= 0 else { continue }
             body(file)
             close(file)

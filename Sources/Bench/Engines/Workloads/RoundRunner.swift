@@ -141,8 +141,20 @@ package final class RoundRunner {
         loaded = made
         try fill(BenchFamily.data, made)
         guard canReopen else { return made }
-        // An open engine also has preallocated log files, whose size does not depend on the data.
-        return Loaded(data: data, subject: try reopen(data) { loadedDiskBytes = directoryBytes(engineDirectory) })
+        loadedDiskBytes = try compactedBytes(of: subject)
+        return Loaded(data: data, subject: try reopen(data) {})
+    }
+
+    /// The size after `group compact`, without free pages or preallocated logs. Only a copy is compacted, so that the
+    /// workloads run on the same layout as the C libraries.
+    private func compactedBytes(of subject: any Subject) throws -> UInt64 {
+        let path = "\(directory)/compacted"
+        defer { removeTree(path, itself: true) }
+        try subject.checkpoint(to: path)
+        let copy = try name.engine.open(path, tuning: plan.tunings[name.engine] ?? EngineTuning())
+        try copy.compactFiles()
+        try copy.close()
+        return directoryBytes(path)
     }
 
     /// Creates a family and loads every key of the data set, in order.

@@ -14,13 +14,13 @@ import Synchronization
 struct LiveExport: GroupExport {
     let client: ExportClient
     let copy: GroupCopy
-    let engine: EngineKind
+    let engine: EngineName
     let manifests: [FamilyManifest]
 
     init(_ client: ExportClient, _ copy: GroupCopy) throws(EngineError) {
-        guard let engine = EngineKind(rawValue: copy.source.engine) else {
+        guard let engine = EngineName(rawValue: copy.source.engine) else {
             throw .mismatch(
-                "the node at \(copy.address) runs on \(copy.source.engine), which this build does not support")
+                "the node at \(copy.address) reports the invalid engine name \(copy.source.engine.debugDescription)")
         }
         var manifests: [FamilyManifest] = []
         for bytes in copy.manifests {

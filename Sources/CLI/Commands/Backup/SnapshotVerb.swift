@@ -67,16 +67,12 @@ struct SnapshotVerb: AsyncParsableCommand {
                 """)
         @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var from: String
         @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var to: String
-        @Option(help: "rocksdb, lmdb or sqlite.") var engine: String
+        @Option(help: "\(EngineName.choices).") var engine: String
 
-        func validate() throws {
-            guard let kind = EngineKind(rawValue: engine), EngineKind.durable.contains(kind) else {
-                throw ValidationError("--engine takes rocksdb, lmdb or sqlite, not \(engine).")
-            }
-        }
+        func validate() throws { _ = try EngineName.parse(engine) }
 
         func run() throws {
-            let kind = EngineKind(rawValue: engine) ?? .rocksdb
+            let kind = try EngineName.parse(engine)
             let isTerminal = StandardError.isTerminal
             let (identity, copied) = try reportEngine { () throws(EngineError) in
                 try tidying({ Interruption.discardAll() }) { () throws(EngineError) in

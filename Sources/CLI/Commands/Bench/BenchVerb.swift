@@ -51,6 +51,8 @@ struct BenchVerb: AsyncParsableCommand {
             Int = 0
         @Option(help: "Let all --watchers watch this prefix instead. The keys start with bench:.") var watchPrefix:
             String?
+        /// Set by `bench engines --cluster`, which has its own warm-up round.
+        @Flag(help: .private) var asRound: Bool = false
 
         func validate() throws {
             if ClusterBench.Work(rawValue: work) == nil {
@@ -109,6 +111,7 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.usesHashTags = !untagged
                 bench.rate = rate
                 bench.serverPIDs = servers
+                if asRound { (bench.warmupSeconds, bench.reportsHistogram) = (0.1, true) }
                 let isTerminal = StandardError.isTerminal
                 var show: (@Sendable (Int) -> Void)?
                 if isTerminal { show = { @Sendable done in Self.show(done) } }

@@ -33,6 +33,6 @@ struct CheckOutput: Encodable {
         groupId == .controller
             ? "see `flotilla controller status`"
             : "start any stopped member, or compare the copies with `flotilla group status --exact` and choose one with "
-                + "`flotilla group check --gid \(groupId) --trust ID`"
+                + "`flotilla group check --gid \(groupId) --trust ID`; if the only copy is unreadable, overwrite its damaged keys"
     }
 }

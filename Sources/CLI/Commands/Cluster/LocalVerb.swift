@@ -24,14 +24,29 @@ struct LocalVerb: AsyncParsableCommand {
               flotilla local --engine mixed --resp --dashboard-port 8080
             """)
 
-    enum EngineChoice: String, ExpressibleByArgument, CaseIterable { case rocksdb, lmdb, sqlite, mixed }
+    struct EngineChoice: ExpressibleByArgument, Equatable {
+        static let mixed: EngineChoice = EngineChoice("mixed")
+        static var allValueStrings: [String] { EngineName.allValueStrings + [mixed.rawValue] }
+        static var defaultCompletionKind: CompletionKind { .list(allValueStrings) }
+
+        let rawValue: String
+        var defaultValueDescription: String { rawValue }
+
+        init(_ name: String) { rawValue = name }
+
+        init?(argument: String) {
+            guard Self.allValueStrings.contains(argument) else { return nil }
+            rawValue = argument
+        }
+    }
 
     @Option(help: "Shard groups, 1 to 32.") var groups = 2
     @Option(help: "Replicas per group, 1 to 9.") var replicas = 3
     @Option(help: "Controller nodes, 1 to 9.") var controllers = 3
     @Option(help: "Shards of a new cluster, 1 to 1024.") var shards = 64
-    @Option(help: "rocksdb, lmdb, sqlite, or mixed: the nodes of a group on different engines.") var engine:
-        EngineChoice = .rocksdb
+    @Option(help: "\(EngineName.choices); with mixed, the nodes of a group use different engines.") var engine:
+        EngineChoice =
+            EngineChoice(EngineName.default.rawValue)
     @Option(help: "Directory for data and logs (default: data/local).", transform: ArgumentText.path)
     var dataDir = "data/local"
     @Option(help: "First controller port. Groups use +100, +200, and so on, up to 65535.") var basePort =
@@ -75,7 +90,7 @@ struct LocalVerb: AsyncParsableCommand {
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
         try require("--move-timeout", moveTimeout, in: ServeOptions.moveTimeoutRange, "seconds")
-        for kind in (0..<replicas).compactMap({ EngineKind(rawValue: engine($0)) }) {
+        for kind in (0..<replicas).compactMap({ EngineName(rawValue: engine($0)) }) {
             try sizing.check(for: kind, nodesPerHost: nodeCount)
         }
         if dashboardPort == nil, actions.allowActions || !actions.allowHost.isEmpty {
@@ -103,7 +118,7 @@ struct LocalVerb: AsyncParsableCommand {
     }
 
     private func engine(_ node: Int) -> String {
-        engine == .mixed ? EngineKind.durable[node % EngineKind.durable.count].rawValue : engine.rawValue
+        engine == .mixed ? EngineName.durable[node % EngineName.durable.count].rawValue : engine.rawValue
     }
 
     func run() async throws {

@@ -9,7 +9,14 @@ internal import Glibc
 internal import Keyspace
 import Logging
 
-extension EngineKind: ExpressibleByArgument {
+extension EngineName: ExpressibleByArgument {
+    public init?(argument: String) {
+        guard let name = EngineName(rawValue: argument), name.descriptor != nil else { return nil }
+        self = name
+    }
+
+    public var defaultValueDescription: String { rawValue }
+    public static var defaultCompletionKind: CompletionKind { .list(allValueStrings) }
     public static var allValueStrings: [String] { durable.map(\.rawValue) }
 }
 extension ServerTLS.Mode: ExpressibleByArgument {}
@@ -19,7 +26,7 @@ struct ServeArguments: ParsableArguments {
     @Option(help: "Node ID: its zero-based position in --cluster.") var id: UInt64
     @Option(help: "Addresses of the group's nodes, HOST:PORT,…") var cluster: String
     @Option(help: "This node's data directory.", transform: ArgumentText.path) var db: String
-    @Option(help: "rocksdb, lmdb or sqlite.") var engine: EngineKind = .rocksdb
+    @Option(help: "\(EngineName.choices).") var engine: EngineName = .default
     @Option(help: "Bind address, IP:PORT (default: the node's address in --cluster).") var listen: String?
     @Option(help: "Applied log entries to retain for lagging followers.")
     var retain: UInt64 = 10_000
@@ -85,7 +92,7 @@ struct ServeArguments: ParsableArguments {
             throw ValidationError(
                 "There is no log level \"\(logLevel)\"; use trace, debug, info, notice, warning, error or critical.")
         }
-        if engine == .memory { throw ValidationError("A server's --engine must be rocksdb, lmdb or sqlite.") }
+        if engine == .memory { throw ValidationError("A server's --engine must be \(EngineName.choices).") }
         if tlsMode != nil, tls.files == nil {
             throw ValidationError("--tls-mode needs certificates; give --certs-dir.")
         }

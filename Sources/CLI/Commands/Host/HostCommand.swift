@@ -107,7 +107,7 @@ struct HostCommand: AsyncParsableCommand {
         private static let reserveBytesMax: UInt64 = 2 << 30
 
         @Argument(transform: ArgumentText.path) var directory: String
-        @Argument var engine: EngineKind?
+        @Argument var engine: EngineName?
 
         func run() async throws {
             let signals = StopSignals(exitWithParent: true)

@@ -31,13 +31,8 @@ struct HostHTTP: Sendable {
             replicas: replicas, clusterMetrics: { await clusterMetrics(controller) + Self.metrics(of: site.problems) },
             refuse: DashboardSite.refusal,
             fallback: site.answer)
-        Task {
-            // A cluster that is still being created has no events worth keeping.
-            while await agent.registry?.groups.contains(where: { $0.gid != .controller && $0.isJoined }) != true {
-                try await Task.sleep(for: .seconds(1))
-            }
-            site.startPolling()
-        }
+        // A cluster that is still being created has no events worth keeping.
+        await agent.onFirstGroup { site.startPolling() }
     }
 
     private static func metrics(of problems: [HealthProblem]?) -> String {

@@ -25,7 +25,7 @@ struct HostRecoverCommand: ParsableCommand {
     @Option(help: "The addresses, names or IDs of all lost hosts, separated by commas.") var lost: String
     @Flag(help: "Make this host's replicas the only members. Acknowledged writes may be lost.")
     var forceNewMembership: Bool = false
-    @Flag(help: "Serve quarantined shards as they are. Their keys may be missing or wrong.")
+    @Flag(help: "Serve damaged shards as they are. Their keys may be missing or wrong.")
     var acceptDamage: Bool = false
 
     func validate() throws { if commaList(lost).isEmpty { throw ValidationError("--lost names no host.") } }
@@ -49,6 +49,9 @@ struct HostRecoverCommand: ParsableCommand {
         for replica in plan.replicas {
             do {
                 if let recovery = try examine(replica, at: host.path(of: replica), plan) { chosen.append(recovery) }
+            } catch EngineError.corruption(let place) where !place.contains("backup") {
+                remaining.append(
+                    "\(replica.name) is damaged: \(place); restore a backup with `flotilla init --from DIR`")
             } catch let error as EngineError { remaining.append("\(replica.name) is not recovered: \(error)") }
         }
         for recovery in chosen where forceNewMembership {

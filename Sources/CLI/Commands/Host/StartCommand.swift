@@ -31,7 +31,8 @@ struct StartCommand: AsyncParsableCommand {
     var advertise: String?
     @Option(help: "The addresses of some hosts of the cluster, HOST:PORT,… It may include this host.") var join: String?
     @Option(help: "The host's failure domain. A group's replicas are spread over zones.") var zone: String?
-    @Option(help: "rocksdb, lmdb or sqlite (default: the directory's engine, or rocksdb).") var engine: EngineKind?
+    @Option(help: "\(EngineName.choices) (default: the directory's engine, or \(EngineName.default)).") var engine:
+        EngineName?
     @Flag(help: "Convert existing replicas to --engine, one at a time.") var convert: Bool = false
     @Option(help: "The port for Redis clients (default: 1 above --listen, or 6379 without it).") var respPort: Int?
     @Option(help: "The port for the dashboard, health and metrics (default: 2 above --listen, or 8080 without it).")
@@ -43,6 +44,7 @@ struct StartCommand: AsyncParsableCommand {
     @OptionGroup var dashboard: DashboardActions
     @OptionGroup var doors: DoorArguments
     @OptionGroup var file: ConfigOptions
+    @Flag(help: .hidden) var exitWithParent: Bool = false
 
     private var endpoint: Address { listen.flatMap { Address($0) } ?? Address(host: "127.0.0.1", port: 50_051) }
     private var bound: Address { endpoint.isIPAddress ? endpoint : Address(host: "0.0.0.0", port: endpoint.port) }
@@ -86,7 +88,7 @@ struct StartCommand: AsyncParsableCommand {
     /// The host's flags as those of one node, so that they are validated and loaded in the same way.
     func asGroupNode() throws -> GroupVerb.Serve {
         let own = [
-            "--gid=1", "--id=0", "--cluster=\(address)", "--db=.", "--engine=\(engine ?? .rocksdb)",
+            "--gid=1", "--id=0", "--cluster=\(address)", "--db=.", "--engine=\(engine ?? .default)",
             "--resp-port=\(ports.redis)",
         ]
         do {
@@ -98,7 +100,7 @@ struct StartCommand: AsyncParsableCommand {
     private func hostOptions(_ node: GroupVerb.Serve) throws -> HostOptions {
         var gateway = ServeOptions(
             id: 0, gid: .controller, cluster: ["\(address)"], controllers: [], directory: dataDir,
-            engine: engine ?? .rocksdb, listen: "\(bound)", httpPort: ports.http,
+            engine: engine ?? .default, listen: "\(bound)", httpPort: ports.http,
             memoryBudgetMebibytes: tuning.memoryBudget.map { max($0 / 2, ServeOptions.memoryBudgetRange.lowerBound) })
         try node.resp.complete(&gateway)
         gateway.restartProblem = try RestartCheck(self).problem
@@ -130,7 +132,7 @@ struct StartCommand: AsyncParsableCommand {
     }
 
     private func serve(_ options: HostOptions, log: Logger) async throws {
-        let signals = StopSignals()
+        let signals = StopSignals(exitWithParent: exitWithParent)
         let agent = try HostAgent(options, log: log)
         try await agent.start()
         try await HostHTTP(options: options.gateway, actions: dashboard, agent: agent).serve(log: log)

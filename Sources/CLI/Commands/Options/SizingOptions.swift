@@ -26,7 +26,7 @@ struct SizingOptions: ParsableArguments {
     }
 
     /// Checks the options for a group node.
-    func check(for engine: EngineKind, nodesPerHost: Int) throws {
+    func check(for engine: EngineName, nodesPerHost: Int) throws {
         var options: ServeOptions = ServeOptions(
             id: 0, gid: GroupID(1), cluster: [], controllers: [], directory: "", engine: engine)
         try apply(to: &options, nodesPerHost: nodesPerHost)

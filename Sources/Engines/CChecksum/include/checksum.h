@@ -12,6 +12,9 @@ extern "C" {
 /// (0 to begin). Uses SSE4.2 and PCLMULQDQ where the processor has both.
 uint32_t flotilla_crc32c(uint32_t seed, const void *bytes, size_t length);
 
+/// CRC-32C of the key and then the value, with the length of the key as its seed.
+uint32_t flotilla_record_crc32c(const void *key, size_t key_length, const void *value, size_t value_length);
+
 typedef struct {
     uint64_t low;
     uint64_t high;

@@ -68,7 +68,7 @@ struct StatusService<Machine: StateMachine>: Flotilla_V1_Status.SimpleServicePro
         -> Flotilla_V1_CompactionStatus
     {
         try checkGroup(request.gid)
-        try node.startCompaction()
+        node.startCompaction()
         return node.compactionStatus.wire
     }
 

@@ -10,12 +10,12 @@ struct ReplicaRestore: Codable, Sendable {
     private let source: RestoreSource
     private let registryID: String
     private let gid: GroupID
-    private let engine: EngineKind
+    private let engine: EngineName
     private let directory: String
     private let scratch: String
 
     /// The directory must never have existed: a second copy would have the identity of the first, but not its writes.
-    static func job(_ arguments: ReplicaArguments, engine: EngineKind, directory: String) throws -> BackupJob {
+    static func job(_ arguments: ReplicaArguments, engine: EngineName, directory: String) throws -> BackupJob {
         guard let source = arguments.registry.restoreSource else {
             throw BackupError("the cluster names no backup; repeat `init --from` on empty directories")
         }
