@@ -193,6 +193,8 @@ def free_base(groups=2, each=3):
 
 
 class Node:
+    program: str | None = None
+
     def __init__(self, cluster, gid, number, engine):
         self.cluster, self.gid, self.number, self.engine = cluster, gid, number, engine
         self.process = None
@@ -233,7 +235,8 @@ class Node:
         require(self.process is None, f"{self.directory} runs already")
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                [self.cluster.server or PROGRAM] + self.arguments(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                [self.program or self.cluster.server or PROGRAM] + self.arguments(),
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env=dict(os.environ, **(environment or {})))
 
     def kill(self, how=signal.SIGKILL):

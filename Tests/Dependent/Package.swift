@@ -20,5 +20,7 @@ let package = Package(
                 .product(name: "FlotillaClient", package: "flotilla", moduleAliases: ["Client": "FlotillaKV"])
             ]),
         .executableTarget(name: "App", dependencies: ["Server", "Telemetry", "Client"]),
+        // The check copies Examples/ReplicatedCounter here.
+        .executableTarget(name: "ReplicatedCounter", dependencies: [.product(name: "RaftLog", package: "flotilla")]),
     ]
 )

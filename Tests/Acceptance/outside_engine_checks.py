@@ -1,0 +1,98 @@
+"""Examples/LevelDB: an engine from another package, compiled against the public API alone."""
+
+import json
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+
+from checks import check
+from engine_checks import file_contents
+from harness import ROOT, Writers, require
+from managed_cluster import one_host, two_groups
+from managed_host_checks import engines, require_refusal
+from sample_checks import compile_sample, run, swiftc
+
+SOURCES = Path(ROOT, "Examples/LevelDB/Sources")
+PAIRS = [(f"key{number}", f"value{number}") for number in range(300)]
+
+
+def compile_example(directory, product):
+    flags = ["-I", SOURCES / "CLevelDB", "-I", directory]
+    engine = Path(directory, "LevelDBEngine.o")
+    swiftc(*flags, "-O", "-module-name", "LevelDBEngine", "-emit-module", "-c", *SOURCES.glob("LevelDBEngine/*.swift"),
+           "-o", engine)
+    return str(compile_sample(SOURCES / product, directory, *flags, engine))
+
+
+def output(program, *arguments):
+    done = subprocess.run([program, *arguments], capture_output=True, text=True, timeout=240, check=False)
+    require(done.returncode == 0, f"{arguments}: exit {done.returncode}: {done.stderr}")
+    return done.stdout
+
+
+def host_format(host):
+    return json.loads(Path(host.directory, "HOST").read_text())["format"]
+
+
+def exercise(program):
+    """Runs a LevelDB host beside stock ones. All clients are stock too."""
+    with two_groups("mixed", replicas=3) as cluster:
+        host = cluster.host
+        host.program, host.engine = program, None
+        shutil.copytree(Path(ROOT, "Tests/Fixtures/host-directory-2"), host.directory)
+        cluster.up()
+        cluster.put_many(PAIRS)
+        with Writers(cluster, count=2, rest=0.02) as writers:
+            for _ in range(2):
+                for shard, gid in enumerate(cluster.owners()):
+                    cluster.move(shard, 201 - gid)
+                host.crash()
+                host.start()
+                cluster.ready()
+        writers.verify()
+        cluster.wait_placed(lambda hosts: engines(hosts, host) == {"leveldb"})
+        cluster.run("group", "check")
+        replica = host.stop()[-1]
+        require(host_format(host) == 2, "an earlier release would call the directory damaged")
+        files = file_contents(Path(host.directory))
+        require(json.loads(output(program, "snapshot", "verify", replica, "-w", "json"))["keys"] > 0, "no keys")
+        for options in [(None, []), ("lmdb", ["--convert"])]:
+            host.engine, host.flags = options
+            require_refusal(host.refusal(), 1, "leveldb, which this program lacks")
+        require("leveldb, which" in cluster.cli("snapshot", "inspect", replica)[2], "the engine is not named")
+        require(file_contents(Path(host.directory)) == files, "a refusal or the inspector changed files")
+        host.start()
+        cluster.wait_placed(lambda hosts: engines(hosts, host) == {"lmdb"})
+        require(host_format(host) == 1, "an earlier release cannot take over")
+        cluster.run("group", "check")
+
+    with one_host("sqlite").up() as cluster, one_host("lmdb") as restored:
+        cluster.put_many(PAIRS)
+        host, backup = cluster.host, f"{cluster.path}/backup"
+        host.kill(signal.SIGTERM)
+        host.program, host.engine, host.flags = program, "leveldb", ["--convert", "--engine-option=block_size=8192"]
+        host.start()
+        cluster.wait_placed(lambda hosts: engines(hosts, host) == {"leveldb"})
+        cluster.ready()
+        cluster.run("group", "compact")
+        cluster.backup(backup)
+        restored.up(backup=backup).backup(f"{backup}2")
+        require(b"equal: 300 keys" in cluster.run("snapshot", "diff", backup, f"{backup}2"), "the restore differs")
+
+    report = output(program, "bench", "engines", "--work=get,transfer", "--keys=1000", "--seconds=0.01", "--rounds=1")
+    require("LEVELDB" in report, f"the engine is not ranked: {report}")
+
+
+# The unit tests are the only product that builds EngineConformance.
+@check(["leveldb"], builds=["flotilla", "flotillaPackageTests"], slow="it compiles a program")
+def outside_engine_passes_conformance(engine):
+    with tempfile.TemporaryDirectory() as directory:
+        run(compile_example(directory, "conformance"))
+
+
+@check(["leveldb"], builds=["flotilla"], slow="it compiles a program")
+def outside_engine_serves_beside_stock_hosts(engine):
+    with tempfile.TemporaryDirectory() as directory:
+        exercise(compile_example(directory, "flotilla-leveldb"))
