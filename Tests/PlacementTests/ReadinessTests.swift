@@ -43,6 +43,17 @@ import Testing
         #expect(try problems(of: "h3").count == 2)
     }
 
+    @Test mutating func aReplicaThatReturnsBesideItsReplacementCounts() throws {
+        (cluster.failed, cluster.catchesUp) = (Set(cluster.registry.replicas(on: "h2").map(\.name)), false)
+        cluster.run(30)
+        cluster.failed = []
+        cluster.run(2)
+        #expect(try problems(of: "h2").count { $0.contains("same host") } == 2)
+        cluster.catchesUp = true
+        cluster.run(30)
+        #expect(try problems(of: "h2") == [])
+    }
+
     @Test mutating func ownFaultsCount() throws {
         let faults: [(inout NodeStatus) -> Void] = [
             { $0.alarms = [.init(.damagedShard, "")] }, { $0.alarms = [.init(.unverifiedSnapshot, "")] },

@@ -77,7 +77,9 @@ extension World {
         try createNodes(of: managed.registry)
         for machine in lost {
             // One old replica of each group is no quorum, so one host may return at any time.
-            let isEarly = machine === lost.first && !addsFourthHost && managed.forgotten.isEmpty
+            let held = machine.registry?.replicas(on: machine.report.id).map(\.gid) ?? []
+            let isEarly =
+                machine === lost.first && Set(held).count == held.count && !addsFourthHost && managed.forgotten.isEmpty
             // The fourth host is first, so that the next replica IDs are those of its directories.
             let wait = addsFourthHost && machine === lost.last ? 0 : delay(3_000)
             queue.schedule(.hosts { try $0.replace(machine, isEarly: isEarly, survivor) }, at: now + wait)
@@ -98,6 +100,8 @@ extension World {
     /// Follows `HostRecoverCommand` and `ForcedRecovery`.
     private mutating func recover(_ replica: ManagedReplica, by plan: HostRecovery) throws {
         let (node, gid) = (node(of: replica), replica.gid)
+        // A killed process has left unsynced writes, which opening makes durable.
+        try nodes[node].disk.open()
         let original = nodes[node].disk.copy()
         try applyWholeLog(of: node)
         if let original { nodes[node].disk.restore(original) }

@@ -8,7 +8,9 @@ extension World {
     private static let restoreTime: UInt64 = 400
 
     mutating func restoreOlderDisk(of machine: ManagedHosts.Machine) {
-        let followers = machine.supervision.keys.sorted().filter { nodes[$0].shell?.driver.core.isLeader == false }
+        let followers = machine.supervision.keys.sorted().filter {
+            nodes[$0].shell?.driver.core.isLeader == false && nodes[$0].directory.hasJoined
+        }
         let copies = followers.compactMap { node in nodes[node].disk.copy().map { (node: node, disk: $0) } }
         managed.restored.formUnion(copies.map(\.node))
         managed.restoringUntil = now + Self.copyAge + Self.restoreTime

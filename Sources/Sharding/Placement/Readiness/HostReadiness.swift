@@ -60,6 +60,14 @@ package struct HostReadiness: Sendable {
         }
         guard own.takesPart, own.role != .learner, voters.contains(own.id) else { return "it has no vote yet" }
         if leader != nil, own.namedLeader == nil { return "it has no contact with its leader" }
+        // A missing replica is rebuilt on its own host, and may return meanwhile. Stopping the host would take both votes.
+        if registry.settings.replicas > 1,
+            let other = replicas(of: group).first(where: {
+                $0.id > replica.id && ($0.state == .joining || voters.contains($0.id))
+            })
+        {
+            return "it still votes beside \(other.name) on the same host"
+        }
         return hasQuorum && own.lastApplied < committed ? "it is \(committed - own.lastApplied) entries behind" : nil
     }
 }
