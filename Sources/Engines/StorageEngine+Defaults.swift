@@ -3,6 +3,7 @@ internal import Glibc
 extension StorageEngine {
     public var directory: String? { nil }
     public var capabilities: EngineCapabilities { EngineCapabilities(formats: [ChunkFormat.portable]) }
+    public var pendingGrowthBytes: UInt64 { 0 }
     public var workDone: UInt64 { 0 }
 
     public func reclaim() throws(EngineError) -> Bool { false }

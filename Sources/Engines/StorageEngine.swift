@@ -69,6 +69,10 @@ public protocol StorageEngine: AnyObject, Sendable {
     func statistics(of family: FamilyID) throws(EngineError) -> FamilyStatistics
     /// Reports the disk space in use. Servers call it several times per second.
     func statistics() throws(EngineError) -> EngineStatistics
+    /// The disk space that completed writes will still take, such as new pages that a snapshot keeps in a WAL.
+    ///
+    /// Servers count it as used. It must not wait for a write. The default is 0.
+    var pendingGrowthBytes: UInt64 { get }
 
     /// A counter that grows during a long write, so that the disk does not count as stalled. It must not block.
     var workDone: UInt64 { get }

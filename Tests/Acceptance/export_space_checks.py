@@ -1,5 +1,6 @@
 """Backups and rebuilds on disks that have no space for a second copy of the data."""
 
+import contextlib
 import os
 import shutil
 import subprocess
@@ -32,27 +33,51 @@ def small_disk_streams_compressed_rows_when_their_files_outgrow_it(engine):
         require("nearly full" not in node.log_text(), "the export filled the disk")
 
 
+@contextlib.contextmanager
+def slow_streamed_backup(disks):
+    """Stores 120 MiB, leaves 80 MiB usable, and yields a backup process that has opened its stream."""
+    cluster, node = disks.cluster, disks.nodes[0]
+    for number in range(500):
+        disks.run([("SET", f"key{number}", os.urandom(250_000))])
+    cluster.run("group", "compact", "--force")
+    disks.leave_free(node, 80)
+    command = [PROGRAM, *backup_command(cluster), "--rate=512KiB"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as backup:
+        try:
+            wait_for("the scan", lambda: "exporting without files" in node.log_text())
+            wait_for("the open stream", lambda: 'request="backup" result="ok"' in node.log_text())
+            yield backup
+        finally:
+            backup.terminate()
+
+
 @check(["lmdb", "sqlite"], slow=SLOW)
 def small_disk_ends_a_slow_backup_before_it_refuses_writes(engine):
-    with small_disks(engine, [400]) as disks:
-        cluster, node = disks.cluster, disks.nodes[0]
-        for number in range(500):
-            disks.run([("SET", f"key{number}", os.urandom(250_000))])
-        cluster.run("group", "compact", "--force")
-        disks.leave_free(node, 80)
-        command = [PROGRAM, *backup_command(cluster), "--rate=512KiB"]
-        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as backup:
-            try:
-                wait_for("the stream", lambda: "exporting without files" in node.log_text())
-                for number in range(2_000):
-                    if backup.poll() is not None:
-                        break
-                    disks.run([("SET", f"key{number % 500}", os.urandom(250_000))])
-                    time.sleep(0.03)
-            finally:
-                backup.terminate()
-            errors = backup.stderr.read()
+    with small_disks(engine, [400]) as disks, slow_streamed_backup(disks) as backup:
+        for number in range(2_000):
+            if backup.poll() is not None:
+                break
+            disks.run([("SET", f"key{number % 500}", os.urandom(250_000))])
+            time.sleep(0.03)
+        backup.terminate()
+        errors = backup.stderr.read()
         require("would fill the disk" in errors, errors)
+
+
+@check(["sqlite"], slow=SLOW)
+def small_disk_keeps_space_for_the_checkpoint_after_a_stream(engine):
+    with small_disks(engine, [400]) as disks, slow_streamed_backup(disks):
+        node = disks.nodes[0]
+        # The stream keeps its low threshold, so the new rows in the WAL can exceed the space that is left.
+        Path(node.directory, "ballast").unlink()
+        for number in range(2_000):
+            if "closed a streamed export" in node.log_text():
+                break
+            disks.offer([("SET", f"new{number}", os.urandom(250_000))])
+            time.sleep(0.005)
+        node.wait_for_log("closed a streamed export")
+        disks.require_recovery(20)
+        disks.run([("DEL", "key0")])
 
 
 @check([*MIXED, "mixed"], slow=SLOW)

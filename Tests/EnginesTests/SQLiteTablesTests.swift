@@ -66,6 +66,29 @@
             }
         }
 
+        @Test func pendingGrowthPredictsTheCheckpointAfterASnapshot() throws {
+            try withTemporaryDirectory { directory in
+                let engine = try open(directory)
+                try engine.createFamily(Self.family)
+                try engine.compact()
+                let snapshot = try engine.snapshot()
+                try fill(engine, rows(2000))
+                try engine.compact()
+                let before = try #require(fileBytes("\(directory)/engine.db"))
+                let pending = engine.pendingGrowthBytes
+                #expect(pending > 2_000_000)
+                snapshot.close()
+                try engine.close()
+                #expect(fileBytes("\(directory)/engine.db") == before + pending)
+
+                let reopened = try open(directory)
+                try reopened.dropFamily(Self.family)
+                try reopened.rewrite(CompactionProgress())
+                #expect(reopened.pendingGrowthBytes == 0)
+                try reopened.close()
+            }
+        }
+
         /// A backup tool, or a person with a shell, holds the file.
         @Test(arguments: [Durability.synced, .logged, .buffered])
         func aFileThatSomebodyHoldsIsBusyAndNoHarmIsDone(durability: Durability) throws {

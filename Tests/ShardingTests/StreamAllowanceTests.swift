@@ -1,3 +1,4 @@
+import Engines
 import FlotillaSharding
 import Testing
 
@@ -17,6 +18,21 @@ import Testing
         #expect(!closes(from: 148, to: 80, isBackup: true))
         #expect(closes(from: 148, to: 70, isBackup: true))
         #expect(!closes(from: 148, to: 40))
+    }
+
+    @Test func pendingGrowthCountsAsTheEnginesOwnFiles() {
+        var gauge = SpaceGauge(headroomBytes: 0)
+        var sample = SpaceGauge.Sample(freeBytes: 148 << 20, engine: .init(storageBytes: 0, isStalled: false))
+        _ = gauge.report(sample, applied: 0)
+        let (backup, rebuild) = (
+            StreamAllowance(gauge, yieldsToWrites: true), StreamAllowance(gauge, yieldsToWrites: false)
+        )
+        sample.pendingBytes = 78 << 20
+        #expect(gauge.report(sample, applied: 0).level == .normal)
+        #expect(backup.isExceeded(by: gauge) && !rebuild.isExceeded(by: gauge))
+        sample.pendingBytes = 130 << 20
+        #expect(gauge.report(sample, applied: 0).level == .deletesOnly)
+        #expect(rebuild.isExceeded(by: gauge))
     }
 
     @Test(arguments: [true, false]) func fullDiskStreamsUntilDeletesNeedTheSpace(isBackup: Bool) {

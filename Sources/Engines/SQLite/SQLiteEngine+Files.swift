@@ -1,8 +1,16 @@
 #if SQLite
+    internal import Synchronization
+
     extension SQLiteEngine: InspectableEngine {
+        static let pageBytes: Int64 = 4_096
         private static let pageHeaderBytes: Int = 8
         /// Typical bytes of a cell's pointer, length, row ID and record header.
         private static let cellBytes: Int = 10
+
+        public var pendingGrowthBytes: UInt64 {
+            guard let length = fileBytes(file) else { return 0 }
+            return UInt64(clamping: pageCount.load(ordering: .relaxed) * Self.pageBytes - Int64(length))
+        }
 
         func pages() throws(EngineError) -> EngineFiles.Pages {
             guard !readers.isClosed else { throw .closed }

@@ -24,7 +24,7 @@
 
         static func configure(_ writer: SQLiteConnection, isNew: Bool) throws(EngineError) {
             // Before the first table: the page size is fixed with it.
-            if isNew { try writer.execute("PRAGMA page_size = 4096") }
+            if isNew { try writer.execute("PRAGMA page_size = \(pageBytes)") }
             try writer.execute("PRAGMA journal_mode = WAL")
             try writer.execute("PRAGMA synchronous = FULL")
             // They would run inside a commit; `SQLiteCheckpointer` makes them beside the commits.

@@ -33,6 +33,8 @@
         private let turns = TurnLock()
         let loadPace = LoadPace()
         private let steps = SQLiteSteps()
+        /// The database's pages at the last commit, including those that are only in the WAL.
+        let pageCount: Atomic<Int64> = Atomic(0)
         let readers: SQLiteReaders
         private let counts = SQLiteCounts()
         let compactor: OverlayCompactor = OverlayCompactor()
@@ -84,6 +86,7 @@
                 // `VACUUM` opens a second cache of this size.
                 try writer.execute("PRAGMA cache_size = -\(tuning.writerCacheKibibytes)")
                 tables = try Self.listTables(writer)
+                pageCount.store(try writer.integer("PRAGMA page_count"), ordering: .relaxed)
             } catch {
                 if let scratch { removeTree(scratch, itself: true) }
                 throw error
@@ -171,7 +174,9 @@
                     // A commit that changes nothing syncs nothing, and with it nothing of what came before.
                     try run(writer, Self.countStep)
                 }
+                let pages = try writer.integer("PRAGMA page_count")
                 try run(writer, "COMMIT")
+                pageCount.store(pages, ordering: .relaxed)
                 if synced, writer.hasCommitted { log.noteSync(frames: writer.logFrames) }
                 checkpointer?.note(frames: writer.logFrames)
             } catch {
@@ -540,6 +545,7 @@
                     throw error
                 }
                 log.noteSync(frames: writer.logFrames)
+                pageCount.store(try writer.integer("PRAGMA page_count"), ordering: .relaxed)
             }
         }
 

@@ -50,7 +50,7 @@ package final class SpaceGuard: Sendable {
         state = Mutex(State(gauge: gauge))
         fileSystem = directory.fileSystem?.name ?? ""
         account = SpaceAccount(id: id)
-        room = DiskRoom { Self.room(directory, beside: lowBytes) }
+        room = DiskRoom { Self.room(directory, engine, beside: lowBytes) }
         directory.makeReserve()
     }
 
@@ -62,15 +62,14 @@ package final class SpaceGuard: Sendable {
 
     // MARK: - Transfers
 
-    var hasRoom: Bool { Self.room(directory, beside: lowBytes).map { $0 > 0 } ?? true }
+    var hasRoom: Bool { spareBytes > 0 }
 
     /// An export's files stop growing before the group would refuse writes.
-    var hasSpaceForExport: Bool { Self.room(directory, beside: lowBytes).map { $0 > Self.exportMarginBytes } ?? true }
+    var hasSpaceForExport: Bool { spareBytes > Self.exportMarginBytes }
 
     /// Rows can take more space in the engine than in their files, so a snapshot that has fitted may not load.
     func canLoad(_ manifest: FamilyManifest) -> Bool {
-        ChunkFormat.becomesTables(manifest.format)
-            || manifest.fileBytes <= Self.room(directory, beside: lowBytes) ?? .max
+        ChunkFormat.becomesTables(manifest.format) || manifest.fileBytes <= spareBytes
     }
 
     /// The bytes that a new transfer may take.
@@ -90,8 +89,10 @@ package final class SpaceGuard: Sendable {
         return true
     }
 
-    private static func room(_ directory: NodeDirectory, beside lowBytes: UInt64) -> UInt64? {
-        directory.freeBytes.map { $0 - min($0, lowBytes) }
+    private var spareBytes: UInt64 { Self.room(directory, engine, beside: lowBytes) ?? .max }
+
+    private static func room(_ directory: NodeDirectory, _ engine: any StorageEngine, beside low: UInt64) -> UInt64? {
+        directory.freeBytes.map { $0 - min($0, low + engine.pendingGrowthBytes) }
     }
 
     /// Records that an export of this size was refused.
@@ -135,8 +136,10 @@ package final class SpaceGuard: Sendable {
 
     private func sample(isStalled: Bool) -> SpaceGauge.Sample {
         var sample = SpaceGauge.Sample(freeBytes: freeBytes)
+        // Read after the free space, so that a running checkpoint is not counted twice.
+        sample.pendingBytes = Int(clamping: engine.pendingGrowthBytes)
         sample.isStalled = isStalled
-        if gauge.isLimited(freeBytes: sample.freeBytes) {
+        if gauge.isLimited(freeBytes: sample.freeBytes - sample.pendingBytes) {
             sample.engine = try? engine.statistics()
             sample.extents = try? (engine as? any FragmentingEngine)?.freeExtents()
         }

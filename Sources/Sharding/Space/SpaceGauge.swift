@@ -9,6 +9,8 @@ package struct SpaceGauge: Sendable {
     package struct Sample: Sendable {
         /// On the file system, including the reserve file.
         package var freeBytes: Int
+        /// The engine's `pendingGrowthBytes`. They count as if its files had grown already.
+        package var pendingBytes: Int = 0
         /// `nil` if it was not measured.
         package var engine: EngineStatistics?
         /// Set by a `FragmentingEngine`.
@@ -43,7 +45,7 @@ package struct SpaceGauge: Sendable {
     package let floorBytes: Int
     private let shares: Int
     package private(set) var level: SpaceReport.Level = .normal
-    /// As in the latest sample.
+    /// As in the latest sample, less the pending growth.
     private(set) var freeBytes: Int = SpaceReport.unlimitedBytes
     package private(set) var isStalled: Bool = false
     /// Negative below the floor.
@@ -69,18 +71,18 @@ package struct SpaceGauge: Sendable {
     package func isLimited(freeBytes: Int) -> Bool { freeBytes - floorBytes < SpaceReport.ampleBytes }
 
     package mutating func report(_ sample: Sample, applied: LogIndex) -> SpaceReport {
-        (freeBytes, isStalled) = (sample.freeBytes, sample.isStalled)
+        (freeBytes, isStalled) = (sample.freeBytes - sample.pendingBytes, sample.isStalled)
         var rowBytesMax: Int?
         let reusable = Int(clamping: sample.engine?.reusableBytes ?? 0)
         if let extents = sample.extents {
-            (usableBytes, rowBytesMax) = usable(free: sample.freeBytes, extents)
+            (usableBytes, rowBytesMax) = usable(free: freeBytes, extents)
         } else {
             // Rows reach reusable pages through a WAL, which needs space on the file system once.
-            let staged = 2 * (sample.freeBytes - Self.recoveryBytes / 2)
-            usableBytes = max(sample.freeBytes - floorBytes, min(sample.freeBytes + reusable - floorBytes, staged))
+            let staged = 2 * (freeBytes - Self.recoveryBytes / 2)
+            usableBytes = max(freeBytes - floorBytes, min(freeBytes + reusable - floorBytes, staged))
         }
-        let storage = sample.engine.map { Int(clamping: $0.storageBytes) }
-        reliesOnFreePages = reusable >= Self.recoveryBytes && sample.freeBytes - floorBytes < Self.largestWriteBytes
+        let storage = sample.engine.map { Int(clamping: $0.storageBytes) + sample.pendingBytes }
+        reliesOnFreePages = reusable >= Self.recoveryBytes && freeBytes - floorBytes < Self.largestWriteBytes
         wantsRewrite = reliesOnFreePages && (storage ?? 0) - reusable <= min(Self.rewrittenBytesMax, reusable / 4)
         if !sample.isStalled, usableBytes >= Self.usableBytesMin * (level == .normal ? 1 : 2) {
             (level, normalStorageBytes) = (.normal, storage)
