@@ -72,14 +72,15 @@
                 try engine.createFamily(Self.family)
                 try engine.compact()
                 let snapshot = try engine.snapshot()
-                try fill(engine, rows(2000))
+                try fill(engine, rows(4000))
                 try engine.compact()
                 let before = try #require(fileBytes("\(directory)/engine.db"))
                 let pending = engine.pendingGrowthBytes
                 #expect(pending > 2_000_000)
                 snapshot.close()
                 try engine.close()
-                #expect(fileBytes("\(directory)/engine.db") == before + pending)
+                let growth = try #require(fileBytes("\(directory)/engine.db")) - before
+                #expect((pending...pending + (1 << 20)).contains(growth))
 
                 let reopened = try open(directory)
                 try reopened.dropFamily(Self.family)

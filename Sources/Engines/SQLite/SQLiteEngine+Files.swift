@@ -3,6 +3,8 @@
 
     extension SQLiteEngine: InspectableEngine {
         static let pageBytes: Int64 = 4_096
+        /// 1 MiB. Reading the page count at every commit would slow small writes.
+        private static let framesPerCount: Int32 = 256
         private static let pageHeaderBytes: Int = 8
         /// Typical bytes of a cell's pointer, length, row ID and record header.
         private static let cellBytes: Int = 10
@@ -10,6 +12,15 @@
         public var pendingGrowthBytes: UInt64 {
             guard let length = fileBytes(file) else { return 0 }
             return UInt64(clamping: pageCount.load(ordering: .relaxed) * Self.pageBytes - Int64(length))
+        }
+
+        /// Renews `pageCount` if the WAL has grown or restarted. A failure leaves that to the next commit.
+        func countPages(_ writer: SQLiteConnection, lastAt frames: inout Int32) {
+            guard !(1..<Self.framesPerCount).contains(writer.logFrames - frames),
+                let count = try? writer.integer("PRAGMA page_count")
+            else { return }
+            frames = writer.logFrames
+            pageCount.store(count, ordering: .relaxed)
         }
 
         func pages() throws(EngineError) -> EngineFiles.Pages {

@@ -13,6 +13,8 @@
             var dropped: [String] = []
             var dropSerial = 0
             var isSyncing = true
+            /// The WAL's length when `pageCount` was read.
+            var countedFrames: Int32 = 0
         }
 
         private struct Waiting {
@@ -33,7 +35,7 @@
         private let turns = TurnLock()
         let loadPace = LoadPace()
         private let steps = SQLiteSteps()
-        /// The database's pages at the last commit, including those that are only in the WAL.
+        /// The database's pages at a recent commit, including those that are only in the WAL.
         let pageCount: Atomic<Int64> = Atomic(0)
         let readers: SQLiteReaders
         private let counts = SQLiteCounts()
@@ -174,10 +176,9 @@
                     // A commit that changes nothing syncs nothing, and with it nothing of what came before.
                     try run(writer, Self.countStep)
                 }
-                let pages = try writer.integer("PRAGMA page_count")
                 try run(writer, "COMMIT")
-                pageCount.store(pages, ordering: .relaxed)
                 if synced, writer.hasCommitted { log.noteSync(frames: writer.logFrames) }
+                countPages(writer, lastAt: &state.countedFrames)
                 checkpointer?.note(frames: writer.logFrames)
             } catch {
                 if sqlite3_get_autocommit(writer.raw) == 0 { try? writer.execute("ROLLBACK") }
