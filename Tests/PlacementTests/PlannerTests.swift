@@ -14,6 +14,18 @@ import Testing
         }
     }
 
+    @Test func newLeaderReportsNoCompletionBeforeAllHostsHaveReported() {
+        var cluster = ModelCluster(hosts: 3)
+        cluster.add()
+        cluster.planner = ReplicaPlanner(now: cluster.now)
+        cluster.hidden = ["h3"]
+        cluster.run(4)
+        #expect(!cluster.activities.isEmpty && cluster.waits.isEmpty)
+        // A host that is down does not delay the completion.
+        cluster.run(1)
+        #expect(cluster.activities.isEmpty)
+    }
+
     @Test func deadHostIsReplacedOnlyAfterTheWholeDelay() {
         var cluster = ModelCluster(hosts: 4)
         let before = cluster.registry

@@ -68,6 +68,12 @@ struct PlanningRound {
             if !isResizing, rebalance(group) { continue }
             permitRestart(in: group)
         }
+        // After an election, a host that has not reported yet may still need replicas or restarts.
+        if plan.activities.isEmpty,
+            registry.hosts.contains(where: { $0.state != .removed && planner.contacts[$0.id] == nil && !isDown($0) })
+        {
+            note("cluster", "collecting the hosts' reports")
+        }
     }
 
     mutating func note(_ subject: String, _ text: String) {
