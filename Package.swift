@@ -499,7 +499,8 @@ if !coreOnly {
             name: "DashboardTests", dependencies: ["FlotillaDashboard", "FlotillaHTTPService"],
             swiftSettings: tests),
         .target(
-            name: "FlotillaBench", dependencies: ["Bytes", "Client", "FlotillaWorkloads", "Keyspace", histogram],
+            name: "FlotillaBench",
+            dependencies: ["Bytes", "Client", "FlotillaCommandSupport", "FlotillaWorkloads", "Keyspace", histogram],
             path: "Sources/Bench/Cluster",
             swiftSettings: settings),
         .systemLibrary(

@@ -1,4 +1,5 @@
 public import Client
+internal import FlotillaCommandSupport
 public import FlotillaWorkloads
 internal import FoundationEssentials
 internal import Glibc
@@ -270,18 +271,8 @@ public struct ClusterBench: Sendable {
 
 /// User and system time of processes, in microseconds; `nil`: one of them is gone.
 func cpuMicroseconds(_ pids: [Int32]) -> Int? {
-    let ticksPerSecond = sysconf(Int32(_SC_CLK_TCK))
-    var sum = 0
-    for pid in pids {
-        guard let text = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8),
-            let close = text.lastIndex(of: ")")
-        else { return nil }
-        // After the name: state is field 3, utime 14, stime 15.
-        let fields = text[text.index(after: close)...].split(separator: " ")
-        guard fields.count > 12, let user = Int(fields[11]), let system = Int(fields[12]) else { return nil }
-        sum += (user + system) * 1_000_000 / ticksPerSecond
-    }
-    return sum
+    let ticks = pids.compactMap { ProcessStat($0)?.ticks }
+    return ticks.count == pids.count ? ticks.reduce(0, +) * 1_000_000 / sysconf(Int32(_SC_CLK_TCK)) : nil
 }
 
 /// The processes that run nodes on this machine: children of this program's name with a `serve` verb.

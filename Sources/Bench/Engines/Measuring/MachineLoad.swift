@@ -1,3 +1,4 @@
+internal import FlotillaCommandSupport
 internal import Glibc
 
 /// The CPU time of the cores that this process may use, and the benchmark's part of it, in clock ticks.
@@ -11,7 +12,8 @@ package struct MachineLoad {
 
     static var now: MachineLoad {
         MachineLoad(
-            stat: procText("/proc/stat"), status: procText("/proc/self/status"), own: ProcessFamily(getpid()).ticks)
+            stat: procText("/proc/stat"), status: procText("/proc/self/status"),
+            own: ProcessStat.ticks(ofTree: getpid()))
     }
 
     package init(stat: String, status: String, own: Int) {

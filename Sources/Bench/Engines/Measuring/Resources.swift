@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaCommandSupport
 internal import FoundationEssentials
 internal import Glibc
 
@@ -41,7 +42,7 @@ func anonymousBytesNow() -> UInt64 { (procNumber("/proc/self/status", "RssAnon:"
 func diskReadBytesNow() -> UInt64 { procNumber("/proc/self/io", "read_bytes:") ?? 0 }
 
 /// The number behind a label in a file of /proc.
-private func procNumber(_ path: String, _ label: String) -> UInt64? {
+func procNumber(_ path: String, _ label: String) -> UInt64? {
     procNumber(in: procText(path), label)
 }
 

@@ -59,7 +59,9 @@ final class TemporaryHost: RoundWorker {
         (round.latencies, round.keys) = (result.histogram, result.operations)
         round.busyNanoseconds = UInt64(result.seconds * 1e9)
         round.cpuNanoseconds = UInt64((result.serverCPUPerThousand ?? 0) * Double(result.operations) * 1e3)
-        round.anonymousBytes = host.map { ProcessFamily($0.process.id).anonymousBytes } ?? 0
+        round.anonymousBytes = (host.map { ProcessStat.tree(of: $0.process.id) } ?? []).reduce(0) {
+            $0 + (procNumber("/proc/\($1.id)/status", "RssAnon:") ?? 0) * 1_024
+        }
         round.diskBytes = directoryBytes(directory)
         return round
     }
@@ -117,9 +119,9 @@ final class TemporaryHost: RoundWorker {
     private func settle() {
         guard let id = host?.process.id else { return }
         for _ in 0..<50 {
-            let before = ProcessFamily(id).ticks
+            let before = ProcessStat.ticks(ofTree: id)
             usleep(100_000)
-            if ProcessFamily(id).ticks - before <= 2 { return }
+            if ProcessStat.ticks(ofTree: id) - before <= 2 { return }
         }
     }
 

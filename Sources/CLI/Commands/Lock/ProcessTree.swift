@@ -1,18 +1,17 @@
+import Engines
 import FlotillaCommandSupport
-import FoundationEssentials
 import Glibc
 
 /// This process's only child and all its descendants.
 ///
 /// A process group would miss descendants that start their own, as `timeout` does, and would take the terminal away.
 struct ProcessTree: Sendable {
-    private typealias Process = (id: Int32, parent: Int32, isZombie: Bool)
-
     private static let setChildSubreaper: Int32 = 36
     private static let killRoundsMax: Int = 200
 
     /// Read it before this process opens any file.
-    static let inheritedFiles: Set<Int32> = Set(numbers(in: "/proc/self/fd").filter { fcntl($0, F_GETFD) == 0 })
+    static let inheritedFiles: Set<Int32> = Set(
+        (directoryEntries("/proc/self/fd") ?? []).compactMap { Int32($0) }.filter { fcntl($0, F_GETFD) == 0 })
 
     private let child: ChildProcess
     private let exit: Occurrence = Occurrence()
@@ -62,26 +61,5 @@ struct ProcessTree: Sendable {
         }
     }
 
-    private static func descendants() -> [Process] {
-        var children = Dictionary(grouping: numbers(in: "/proc").compactMap(process)) { $0.parent }
-        var (found, index) = (children.removeValue(forKey: getpid()) ?? [], 0)
-        while index < found.count {
-            found += children.removeValue(forKey: found[index].id) ?? []
-            index += 1
-        }
-        return found
-    }
-
-    private static func numbers(in directory: String) -> [Int32] {
-        ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).compactMap { Int32($0) }
-    }
-
-    private static func process(_ id: Int32) -> Process? {
-        guard let stat = FileManager.default.contents(atPath: "/proc/\(id)/stat"),
-            let nameEnd = stat.lastIndex(of: UInt8(ascii: ")")),
-            case let fields = String(decoding: stat[nameEnd...], as: UTF8.self).split(separator: " ", maxSplits: 3),
-            fields.count > 2
-        else { return nil }
-        return Int32(fields[2]).map { (id, $0, fields[1] == "Z") }
-    }
+    private static func descendants() -> ArraySlice<ProcessStat> { ProcessStat.tree(of: getpid()).dropFirst() }
 }
