@@ -90,6 +90,7 @@ public enum OfflineCopy {
             throw .mismatch("\(path) is on \(kind) already; choose another engine")
         }
         guard kind != .memory else { throw .mismatch("the memory engine has no directory; choose another engine") }
+        try VersionGate.checkEngine(kind, active: ClusterVersion(directoryFormat: source.identity.format))
         let copied = try make(other, from: source) { (path) throws(EngineError) in
             let target = try NodeDirectory.makeCopy(path, of: source.identity, engine: kind)
             let copied = try copy(source, target, progress)

@@ -33,6 +33,7 @@ public final class ControllerNode: Sendable {
         // A new directory isn't made for a node that can't listen.
         if try NodeDirectory.identity(at: options.directory) == nil {
             for address in try options.addressesToListenOn() { try address.checkIsFree() }
+            try await options.checkEngine(options.engine, controllers: options.cluster)
         }
         let node = try Node(options, log: log) { ControllerMachine() }
         self.node = node

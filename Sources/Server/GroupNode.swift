@@ -30,6 +30,7 @@ public final class GroupNode: Sendable {
         // A new directory isn't made for a node that can't listen.
         if try NodeDirectory.identity(at: options.directory) == nil {
             for address in try options.addressesToListenOn() { try address.checkIsFree() }
+            try await options.checkEngine(options.engine, controllers: options.controllers)
         }
         let controllers = ControllerLink(
             options.controllers, learned: ControllerContact.storedMembers(in: options.directory),

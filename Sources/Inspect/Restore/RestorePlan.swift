@@ -100,6 +100,9 @@ public struct RestorePlan: Sendable {
         guard !target.engines.isEmpty, target.engines.allSatisfy({ EngineName.durable.contains($0) }) else {
             throw .mismatch("a cluster is restored to \(EngineName.choices); name one with --engine")
         }
+        for engine in target.engines {
+            try VersionGate.checkEngine(engine, active: ClusterVersion(of: backup.controller.header))
+        }
         guard !target.controllers.isEmpty else {
             throw .mismatch("the controller has no address; give --controllers HOST:PORT,HOST:PORT,…")
         }

@@ -73,6 +73,9 @@ extension HostAgent {
 
     /// Refuses a copied directory, and one of another cluster. Without a response, the host starts from its own state.
     func checkDirectory() async throws {
+        if let registry, directory.contents.created.isEmpty {
+            try await options.gateway.checkEngine(directory.contents.engine, controllers: registry.controllers)
+        }
         async let responses = askPeers(options.join + [options.address])
         if registry != nil { try await report(isStarting: true) }
         let others = await responses
@@ -170,6 +173,7 @@ extension HostAgent {
             // Checked before the directory is bound to this address.
             var trial = cluster
             if let rejection = trial.admit(makeReport(cluster, isStarting: false)) { throw Self.rejected(rejection) }
+            try await options.gateway.checkEngine(directory.contents.engine, controllers: cluster.controllers)
             try join(cluster)
         } else if !exchange(&contact.hasLoggedWait, with: true) {
             log.info(

@@ -1,8 +1,10 @@
 internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Glibc
+internal import Keyspace
 
 /// A host's data directory: the file `HOST`, and one node directory for each replica in `replicas/`.
 struct HostDirectory {
@@ -52,15 +54,21 @@ struct HostDirectory {
                 "\(path) uses \(contents.engine); add --convert to change it to \(engine), or omit --engine",
                 exitCode: 64)
         }
+        if engine != contents.engine, let format = replicas.compactMap({ $0.identity?.format }).max() {
+            try VersionGate.checkEngine(engine, active: ClusterVersion(directoryFormat: format))
+        }
         contents.engine = engine
+    }
+
+    private var replicas: [(path: String, identity: DirectoryIdentity?)] {
+        let paths = (directoryEntries(replicasPath) ?? []).map { "\(replicasPath)/\($0)" }
+        return paths.map { ($0, try? NodeDirectory.identity(at: $0)) }
     }
 
     /// A replica that cannot be opened would be replaced, and its directory deleted.
     private func requireEngines() throws(EngineError) {
         try contents.engine.requireDescriptor(for: path)
-        for replica in (directoryEntries(replicasPath) ?? []).map({ "\(replicasPath)/\($0)" }) {
-            try (try? NodeDirectory.identity(at: replica))?.engineName.requireDescriptor(for: replica)
-        }
+        for (path, identity) in replicas { try identity?.engineName.requireDescriptor(for: path) }
     }
 
     static func read(_ path: String) throws -> Contents? {
@@ -84,7 +92,7 @@ struct HostDirectory {
 
     /// Durably replaces the file if the contents have changed.
     mutating func save() throws {
-        contents.format = EngineKind(rawValue: contents.engine.rawValue) == nil ? 2 : 1
+        contents.format = contents.engine.isBuiltIn ? 1 : 2
         guard contents != saved else { return }
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys

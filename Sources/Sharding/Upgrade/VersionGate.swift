@@ -1,3 +1,4 @@
+package import Engines
 package import Keyspace
 
 /// The checks that keep data of a cluster version away from nodes and groups that lack it.
@@ -12,6 +13,14 @@ package enum VersionGate {
         _ feature: String, needs required: ClusterVersion, active: ClusterVersion
     ) throws(KvError) {
         if active < required { throw .needsFinalize(feature, version: required, active: active) }
+    }
+
+    /// Earlier builds cannot read a directory or a backup that names an engine from another package.
+    package static func checkEngine(_ engine: EngineName, active: ClusterVersion) throws(EngineError) {
+        guard !engine.isBuiltIn, active < .v5 else { return }
+        throw .mismatch(
+            "the engine \(engine) needs cluster version \(ClusterVersion.v5), but the data has version \(active); "
+                + "use a built-in engine until `flotilla upgrade finalize` has run")
     }
 
     /// Refuses a new member, a new group or the receiver of a snapshot if its build is too old.
@@ -33,4 +42,8 @@ package enum VersionGate {
         if case .frozen? = record?.state { return }
         try checkFeature("receiving this shard in group \(gid)", needs: source, active: target)
     }
+}
+
+extension EngineName {
+    package var isBuiltIn: Bool { EngineKind(rawValue: rawValue) != nil }
 }
