@@ -53,7 +53,7 @@ public protocol StorageEngine: AnyObject, Sendable {
     /// Loads exported files into an existing empty family. Durable when it returns. It may consume native files.
     ///
     /// Throws `corruption` if counts, checksums or the content hash differ, and leaves the family empty after any error.
-    /// Writes to other families continue meanwhile. The default writes ordinary batches.
+    /// A crash may leave a part of the rows. Writes to other families continue meanwhile. The default writes ordinary batches.
     func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError)
 
     /// Copies the engine into a new `directory`, with every write that has returned. Durable when it returns.

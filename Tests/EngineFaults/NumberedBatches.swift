@@ -262,8 +262,15 @@ extension NumberedBatches {
         for family in existing where family.rawValue >= Self.firstPassing {
             if promises.dropping.contains(family.rawValue) { continue }
             if family.rawValue >= Self.firstLoaded {
-                let last = try checkRows(rows(of: family, in: snapshot))
-                // Without the promise: everything or nothing.
+                let found = try rows(of: family, in: snapshot)
+                // An interrupted ingest may leave a part of the rows. The head sorts last.
+                if promises.loaded[family.rawValue] == nil, found[Self.headKey] == nil {
+                    for (key, stored) in found where Int(String(decoding: key, as: UTF8.self)).map(value) != stored {
+                        throw BrokenRule("\(family) has a row that was never exported")
+                    }
+                    continue
+                }
+                let last = try checkRows(found)
                 if let promised = promises.loaded[family.rawValue], promised != last {
                     throw BrokenRule("\(family) was loaded with \(promised) batches and has \(last)")
                 }
