@@ -7,7 +7,6 @@ package struct RedisCounts: Sendable, Codable {
         case retries = "deduplicated retries"
         case cutBatches = "cut batches"
         case scans = "cluster scans"
-        case followerReads = "follower reads"
         case conflicts = "script conflicts"
         case timedScripts = "scripts retried past an expiry"
         case largeReplies = "large replies"

@@ -14,6 +14,8 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
     var gauge: SpaceGauge = SpaceGauge(headroomBytes: 0)
     /// The disk has space for only a few writes until then.
     var lowSpaceUntil: UInt64 = 0
+    /// Set while a read's snapshot is open.
+    var readResponses: [(World.Request, KvResponse)]?
     private let replica: SimulatedReplica<GroupMachine>
 
     init(_ node: WorldNode, index: Int, _ replica: SimulatedReplica<GroupMachine>, _ outbox: Outbox) {
@@ -51,7 +53,11 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
         guard isLeader else { return true }
         switch node.desks.admit({ later($1) }, of: bytes, to: shard, now: outbox.now) {
         case .taken: return true
-        case .waits: emit { $0.setAlarmForBraked($1) }
+        case .waits:
+            emit { world, node in
+                if !world.nodes[node].desks.source.brake.slows(shard) { world.report.curbed += 1 }
+                world.setAlarmForBraked(node)
+            }
         case .busy: later(false)
         }
         return false
@@ -76,11 +82,28 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
                 switch result {
                 case .failure(let error): pipeline.reroute(request, after: error)
                 case .success(let view):
-                    if !isLeader { world.report.redis[.followerReads] += 1 }
-                    try pipeline.read(request, GroupReader(layout, in: view))
+                    if !isLeader { world.report.followerReads += 1 }
+                    let reader = GroupReader(layout, in: view)
+                    readResponses = []
+                    defer { readResponses = nil }
+                    do throws(EngineError) { try pipeline.read(request, reader) } catch {
+                        pipeline.reroute(request, after: unreadable(error))
+                    }
+                    for (asked, response) in readResponses ?? [] {
+                        // The checks may read a damaged row that the request did not.
+                        do { try world.respond(response, to: asked, readFrom: reader) } catch let error as EngineError {
+                            try world.noticeDamage(index, error)
+                        }
+                    }
                 }
             }
-            emit { $0.wait(waiter, kind, on: $1, isClient: true) }
+            emit { [isLeader] world, node in
+                guard world.options.plant == .followerReads || world.options.plant == .unconfirmedReads && isLeader
+                else { return world.wait(waiter, kind, on: node, isClient: true) }
+                let token = world.takeNumber()
+                world.nodes[node].waiters[token] = waiter
+                try world.readIsReady(token, node)
+            }
         }
     }
 
@@ -88,7 +111,7 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
         _ entries: [[UInt8]], isUrgent: Bool, done: @escaping @Sendable (Int, Result<GroupReply, KvError>) -> Void
     ) {
         for (index, entry) in entries.enumerated() {
-            let waiter = WorldNode.Waiter.proposal { [hasMap = node.map != nil] _, result in
+            let then = { [hasMap = node.map != nil] (_: inout World, result: Result<MachineReply, KvError>) in
                 if !hasMap, case .failure(let error) = result, error.code == .outcomeUnknown,
                     case .execute(let batch, nil)? = try? GroupCommand(encoded: entry), batch.hasPop
                 {
@@ -100,7 +123,11 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
                         if case .group(let reply) = $0 { .success(reply) } else { .failure(.unexpectedResult) }
                     })
             }
-            emit { $0.wait(waiter, .propose(entry), on: $1, isClient: !isUrgent) }
+            emit { world, node in
+                // The Redis and lock models must observe an entry before its result.
+                let isEarly = !isUrgent && !world.options.usesRedis
+                world.wait(isEarly ? .clientWrite(then) : .proposal(then), .propose(entry), on: node, isClient: !isUrgent)
+            }
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Engines
 internal import FlotillaClientCore
 internal import FlotillaPipeline
 internal import FlotillaSharding
@@ -14,14 +15,14 @@ struct FrontEnd {
     let watches: WatchHub
 }
 
-/// In the `redis` and `watch` scenarios, group nodes and gateways run the server's `RequestPipeline`.
+/// Group nodes and gateways run the server's `RequestPipeline`.
 extension World {
     private static let forwardTimeout: Duration = .seconds(2)
 
     /// Creates it on first use. Returns `nil` unless the node runs a replica of a shard group, or a gateway.
     mutating func frontEnd(of node: Int) -> FrontEnd? {
         if let existing = nodes[node].frontEnd { return existing }
-        guard options.usesRedis || options.watches, let shell = nodes[node].shell else { return nil }
+        guard let shell = nodes[node].shell else { return nil }
         let group = (shell as? SimulatedReplica<GroupMachine>).map {
             SimulatedGroupHost(nodes[node], index: node, $0, outbox)
         }
@@ -72,19 +73,9 @@ extension World {
         while !outbox.effects.isEmpty {
             for (node, life, perform) in exchange(&outbox.effects, with: [])
             where nodes[node].isUp && nodes[node].life == life {
-                try perform(&self)
+                do { try perform(&self) } catch let error as EngineError { try stop(node, error) }
             }
         }
-    }
-
-    /// Returns false for a native client's read-only transaction, because the TTL checks must observe its snapshot.
-    mutating func handleInPipeline(_ request: Request, _ decoded: KvRequest) -> Bool {
-        if !options.usesRedis, case .operation = decoded.body { return false }
-        if request.from < 0, case .transact(_, nil) = decoded.operation { return false }
-        guard let frontEnd = frontEnd(of: request.to) else { return false }
-        frontEnd.host.openRequests += 1
-        frontEnd.pipeline.handle([decoded], reply: SimulatedSink(request, frontEnd.host))
-        return true
     }
 
     mutating func forward(_ request: ForwardedRequest, from node: Int, done: @escaping (KvResponse.Result) -> Void)
@@ -96,22 +87,5 @@ extension World {
         client.operations[id] = WorldClient.Operation(
             kind: .forward(request, done), call: request.call(now: time, timeoutMax: Self.forwardTimeout))
         try proceed(id, client)
-    }
-}
-
-private final class SimulatedSink: ResponseSink, @unchecked Sendable {
-    private var request: World.Request?
-    private let host: SimulatedHost
-
-    init(_ request: World.Request, _ host: SimulatedHost) { (self.request, self.host) = (request, host) }
-
-    func caller(of id: UInt64) -> Caller { Caller(origin: .unknown) }
-
-    func send(_ response: KvResponse) {
-        host.openRequests -= 1
-        host.emit { [request = request.take()] world, node in
-            guard let request else { try world.violate("\(world.nodes[node].name) responds twice to one request") }
-            world.reply(.keys(response), to: request)
-        }
     }
 }

@@ -4,7 +4,7 @@ internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// What a node's doors make of requests, as `RequestPipeline` and the controller's service do: proposals, reads, answers.
+/// Delivers clients' requests, and the results of proposals and reads.
 extension World {
     mutating func receive(_ request: Request) throws {
         let node = request.to
@@ -12,42 +12,14 @@ extension World {
             if nodes[node].hasStranger { answerAsStranger(request) }
             return
         }
-        guard let shell = nodes[node].shell else {
+        guard nodes[node].shell != nil else {
             return refuse(request, KvError(.unavailable, "the node is starting", retryAfterMilliseconds: 100))
         }
         let isController = groups[nodes[node].group].isController
         switch request.body {
         case .keys(let asked):
             guard !isController else { return }
-            if handleInPipeline(request, asked) { return }
-            let own = ShardMap.mark(ofCluster: nodes[node].directory.cluster)
-            if asked.cluster != 0, own != 0, asked.cluster != own { return refuse(request, Self.anotherCluster) }
-            if let error = Self.invalid(asked.operation) { return refuse(request, error) }
-            if let refusal = try fenceRefusal(of: shard(of: request), on: node) { return refuse(request, refusal) }
-            if model.mayServeOverruled(shard(of: request), at: nodes[node].group) { return }
-            losses.asked(nodes[node].group, for: shard(of: request))
-            switch asked.operation {
-            case .get, .transact(_, nil):
-                let isHasty =
-                    options.plant == .followerReads
-                    || (options.plant == .unconfirmedReads && shell.driver.core.isLeader)
-                if isHasty { return try answerRead(request, shell, node) }
-                let isFinalized: Bool =
-                    (shell as? SimulatedReplica<GroupMachine>)?.machine.version.supports(.followerReads) == true
-                wait(request, asked.followerRead && isFinalized ? .followerRead : .read, on: node)
-            case .write, .transact:
-                let resume: ThrottledWrite = { if $1 { $0.write(request, on: node) } else { $0.refuseSlowed(request) } }
-                switch nodes[node].desks.admit(resume, of: asked.payloadBytes, to: shard(of: request), now: now) {
-                case .taken: write(request, on: node)
-                case .waits:
-                    if !nodes[node].desks.source.brake.slows(shard(of: request)) { report.curbed += 1 }
-                    setAlarmForBraked(node)
-                case .busy: refuseSlowed(request)
-                }
-            case .closeSession(let shard, let token):
-                wait(request, .propose(GroupCommand.closeSession(shard, token: token).encoded), on: node)
-            case .scan, .listSessions: return
-            }
+            try handle(asked, of: request)
         case .query:
             guard isController else { return }
             wait(request, .read, on: node)
@@ -125,23 +97,6 @@ extension World {
         wait(.read(then), .read, on: node)
     }
 
-    private static func invalid(_ operation: KvRequest.Operation) -> KvError? {
-        do throws(KeyspaceError) {
-            switch operation {
-            case .get(let key): try Limits.check(key: key)
-            case .write(let key, let operation, _):
-                try Limits.check(key: key)
-                try Limits.check(value: operation.longestValue)
-            case .transact(let transaction, _):
-                if let flaw = transaction.flaw { return KvError(.invalidArgument, flaw) }
-            case .scan, .closeSession, .listSessions: break
-            }
-            return nil
-        } catch {
-            return KvError(.invalidArgument, error.description)
-        }
-    }
-
     // MARK: - Answers
 
     private mutating func refuse(_ request: Request, _ error: KvError) {
@@ -151,7 +106,7 @@ extension World {
     private mutating func fail(_ waiter: WorldNode.Waiter, _ error: KvError) throws {
         switch waiter {
         case .request(let request): refuse(request, error)
-        case .proposal(let then): try then(&self, .failure(error))
+        case .proposal(let then), .clientWrite(let then): try then(&self, .failure(error))
         case .read(let then): try then(&self, .failure(error))
         }
     }
@@ -173,7 +128,7 @@ extension World {
         guard let waiter = nodes[node].waiters.removeValue(forKey: token) else { return }
         switch waiter {
         case .request(let request): answered(request, answer, node)
-        case .proposal(let then): try then(&self, .success(answer))
+        case .proposal(let then), .clientWrite(let then): try then(&self, .success(answer))
         case .read: try violate("a read was answered by the log")
         }
         try act(on: node) { $0.changed() }
@@ -181,38 +136,13 @@ extension World {
 
     private mutating func answered(_ request: Request, _ answer: MachineReply, _ node: Int) {
         switch answer {
-        case .group(.transacted(let outcome)):
-            reply(.keys(KvResponse(id: 0, .transacted(outcome.released))), to: request)
-        case .group(.key(let written)): reply(.keys(KvResponse(id: 0, .written(written))), to: request)
-        case .group(.stepped), .group(.cleared): reply(.keys(KvResponse(id: 0, .written(.put))), to: request)
-        case .group(.forgotten): refuse(request, KvError(.answerForgotten, "it was executed"))
-        case .group(.refused(let refusal)): refuse(request, refusal, node)
-        case .group(.outOfStep(let sentence)): refuse(request, KvError(.internal, sentence))
         case .controller(.map(let map)): reply(.map(map), to: request)
         case .controller(.refused(let refusal)): refuse(request, Self.error(refusal))
-        case .bytes, .group(.checkpoint): return
-        }
-    }
-
-    private mutating func write(_ request: Request, on node: Int) {
-        guard case .keys(let asked) = request.body else { return }
-        switch asked.operation {
-        case .write(let key, let operation, let stamp):
-            wait(request, .propose(GroupCommand.write(key: key, operation, stamp).proposal), on: node)
-        case .transact(let transaction, let stamp):
-            wait(
-                request, .propose(GroupCommand.execute(CommandBatch(Transaction(transaction)), stamp).proposal),
-                on: node)
-        case .get, .scan, .closeSession, .listSessions: return
+        case .bytes, .group: return
         }
     }
 
     // MARK: - Shards that are on their way to other groups
-
-    private mutating func refuseSlowed(_ request: Request) {
-        report.busy += 1
-        refuse(request, KvError(.busy, "shard \(shard(of: request)) is moving", retryAfterMilliseconds: 10))
-    }
 
     /// Those whose turn it is to write into a shard that is copied.
     mutating func giveTurns(_ node: Int, alarm: Milliseconds? = nil) {
@@ -226,12 +156,6 @@ extension World {
         let brake = nodes[node].desks.source.brake
         guard let next = nodes[node].desks.braked.nextAlarm(brake, now: now) else { return }
         after(next - now, on: node) { $0.giveTurns(node, alarm: next) }
-    }
-
-    /// Refuses, unless it is worth waiting for the end of a move.
-    private mutating func refuse(_ request: Request, _ refusal: KeyRefusal, _ node: Int) {
-        guard case .frozen(let shard) = refusal else { return refuse(request, error(refusal, node)) }
-        whenDecided(shard, on: node) { $0.refuse(request, $0.error($1, of: shard.shard, node)) }
     }
 
     mutating func whenDecided(_ shard: ShardEpoch, on node: Int, _ waiter: @escaping FateWaiter) {
@@ -269,52 +193,11 @@ extension World {
         }
     }
 
-    private func shard(of request: Request) -> ShardID {
-        guard case .keys(let asked) = request.body else { return 0 }
-        switch asked.operation {
-        case .get(let key), .write(let key, _, _): return Slot.shard(of: key, shardCount: knobs.shardCount)
-        case .transact(let transaction, _):
-            return Slot.shard(of: transaction.steps[0].key, shardCount: knobs.shardCount)
-        case .closeSession(let shard, _): return shard
-        case .scan(let scan): return scan.shard
-        case .listSessions(let question): return question.shard
-        }
-    }
-
-    private func error(_ fate: MoveFate, of shard: ShardID, _ node: Int) -> KvError {
-        let config = nodes[node].map?.number ?? 0
-        switch fate {
-        case .moved(let owner):
-            return KvError(.wrongGroup, "group \(owner.gid) serves shard \(shard)", config: config, owner: owner)
-        case .stays:
-            return KvError(.busy, "shard \(shard) stays here", config: config, retryAfterMilliseconds: 1)
-        case .open:
-            return KvError(.busy, "shard \(shard) is being moved", config: config, retryAfterMilliseconds: 10)
-        }
-    }
-
-    private func error(_ refusal: KeyRefusal, _ node: Int) -> KvError {
-        let config = nodes[node].map?.number ?? 0
-        switch refusal {
-        case .wrongGroup(let shard):
-            return KvError(
-                .wrongGroup, "the group doesn't serve shard \(shard)", config: config, retryAfterMilliseconds: 20,
-                owner: nodes[node].desks.handOvers.owner(of: shard))
-        case .frozen(let shard): return error(.open, of: shard.shard, node)
-        case .sessionExpired(let logTime), .sessionTooLong(let logTime):
-            return KvError(.sessionExpired, "the session is over by the group's time", logTime: logTime)
-        case .busy(let why): return KvError(.busy, why, retryAfterMilliseconds: 50)
-        case .invalid(let why): return KvError(.invalidArgument, why)
-        case .noSpace: return KvError(.noSpace, "the write exceeds its allowance")
-        }
-    }
-
     mutating func readIsReady(_ token: UInt64, _ node: Int) throws {
         guard let shell = nodes[node].shell, let waiter = nodes[node].waiters.removeValue(forKey: token) else { return }
         switch waiter {
         case .request(let request):
-            if !shell.driver.core.isLeader { report.followerReads += 1 }
-            do { try answerRead(request, shell, node) } catch let error as EngineError {
+            do { try answerQuery(request, shell) } catch let error as EngineError {
                 try noticeDamage(node, error)
                 refuse(request, KvError(.unavailable, error.description, retryAfterMilliseconds: 50))
             }
@@ -325,75 +208,16 @@ extension World {
                 try noticeDamage(node, error)
                 try then(&self, .failure(KvError(.internal, error.description)))
             }
-        case .proposal: try violate("a proposal was answered as a read")
+        case .proposal, .clientWrite: try violate("a proposal was answered as a read")
         }
     }
 
-    private mutating func answerRead(_ request: Request, _ shell: ReplicaShell, _ node: Int) throws {
+    private mutating func answerQuery(_ request: Request, _ shell: ReplicaShell) throws {
         let view = try shell.engine.snapshot()
         defer { view.close() }
-        switch request.body {
-        case .keys(let asked):
-            let reader = GroupReader(shell.layout, in: view)
-            guard let count = try reader.shardCount() else {
-                return refuse(request, error(.wrongGroup(shard: 0), node))
-            }
-            if case .transact(let transaction, _) = asked.operation {
-                return try answerRead(transaction, request, reader, count, node)
-            }
-            guard case .get(let key) = asked.operation else { return }
-            switch try reader.get(key, shardCount: count) {
-            case .failure(let refusal):
-                guard let value = try unduly(refusal, key, reader, view, node) else {
-                    return refuse(request, refusal, node)
-                }
-                try checkRead(key, reader, node)
-                reply(.keys(KvResponse(id: 0, .value(value.first ?? nil))), to: request)
-            case .success(let value):
-                try checkRead(key, reader, node)
-                reply(.keys(KvResponse(id: 0, .value(value))), to: request)
-            }
-        case .query:
-            if let map = try ControllerMachine.map(number: nil, layout: shell.layout, in: view) {
-                reply(.map(map), to: request)
-            } else {
-                refuse(request, KvError(.unavailable, "the controller is not initialised yet"))
-            }
-        case .command: return
+        guard let map = try ControllerMachine.map(number: nil, layout: shell.layout, in: view) else {
+            return refuse(request, KvError(.unavailable, "the controller is not initialised yet"))
         }
-    }
-
-    private mutating func answerRead(
-        _ transaction: KvTransaction, _ request: Request, _ reader: GroupReader, _ count: Int, _ node: Int
-    ) throws {
-        let time: GroupTime? = nodes[node].shell?.driver.readTime(now: now)
-        switch try reader.read(
-            CommandBatch(Transaction(transaction)), shardCount: count, mayWait: !isEnding, clock: { time })
-        {
-        case .refused(let refusal): refuse(request, refusal, node)
-        case .needsNewerLogTime:
-            propose(GroupCommand.passTime.encoded, on: node) { world, _ in world.wait(request, .read, on: node) }
-        case .done(var outcome):
-            try checkRead(transaction.steps[0].key, reader, node)
-            // Said where nothing ends too: who observes all of it can then tell that nothing went too early.
-            outcome.time = try reader.time(of: shard(of: request))
-            try checkExpiry(of: transaction, outcome.released, in: shard(of: request), node)
-            reply(.keys(KvResponse(id: 0, .transacted(outcome.released))), to: request)
-        }
-    }
-
-    /// Planted defects: what is read although the group's log says that it doesn't serve it. `nil`: nothing is.
-    private func unduly(
-        _ refusal: KeyRefusal, _ key: [UInt8], _ reader: GroupReader, _ view: any ReadSnapshot, _ node: Int
-    ) throws -> [[UInt8]?]? {
-        let shard = Slot.shard(of: key, shardCount: knobs.shardCount)
-        switch (options.plant, refusal) {
-        case (.readsFrozen, .frozen): break
-        case (.servesByOldMap, .wrongGroup):
-            guard nodes[node].map?.row(shard)?.gid == nodes[node].group else { return nil }
-        default: return nil
-        }
-        let row = try reader.family(shard).flatMap { try view.get($0, key: KeyRows.userKey(key)) }
-        return [row.map { KeyRecord(row: $0).value }]
+        reply(.map(map), to: request)
     }
 }

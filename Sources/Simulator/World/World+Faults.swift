@@ -28,7 +28,7 @@ extension World {
             if other != node { sever(node, other, bothWays: chance(50)) }
             note(node, "cut towards \(nodes[other].name)")
         case 7:
-            let client = clients[Int.random(in: clients.indices, using: &random)]
+            let client = clients[Int.random(in: options.usesRedis ? clients.indices : 0..<knobs.clients, using: &random)]
             // Requests arrive, and answers don't; or neither.
             network.cut.insert(Network.Link(from: node, to: client.place))
             if chance(30) { network.cut.insert(Network.Link(from: client.place, to: node)) }

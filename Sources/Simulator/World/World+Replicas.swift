@@ -28,7 +28,7 @@ extension World {
         report.heldProposals += max(0, shell.held.count - held)
         // The group's own come in beside what clients have waiting.
         for case .proposal(let token?, .success) in shell.verdicts {
-            guard case .request? = nodes[node].waiters[token] else { continue }
+            guard nodes[node].waiters[token]?.isClient == true else { continue }
             try checkAdmission(node, shell, allowed: allowed)
         }
         try checkBounds(node, shell)
@@ -95,7 +95,7 @@ extension World {
         // process ends in between.
         if !isCalm, Int.random(in: 0..<300, using: &random) == 0 {
             for answer in try shell.answerAndLose().answers {
-                if case .request? = nodes[node].waiters[answer.token] { try answered(answer.token, answer.reply, node) }
+                if nodes[node].waiters[answer.token]?.isClient == true { try answered(answer.token, answer.reply, node) }
             }
             note(node, "answers, and won't write it")
             return queue.schedule(

@@ -4,7 +4,7 @@ internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// Write admission on disks that are full or nearly full, for nodes that run the request pipeline.
+/// Write admission on disks that are full or nearly full.
 extension World {
     /// Does the work of `Node.watchSpace`. Reports are delayed, lost and reordered like other messages.
     mutating func measureSpace(of node: Int) throws {
@@ -14,7 +14,7 @@ extension World {
         else { return }
         defer { snapshot.close() }
         guard var expanded = try? GroupReader(host.layout, in: snapshot).expandedBytes() else { return }
-        if !isHealed, chance(1) { host.lowSpaceUntil = now + delay(1_000) }
+        if !isCalm, chance(1) { host.lowSpaceUntil = now + delay(1_000) }
         let free = nodes[node].fullUntil > now ? Int(pick([0, 40 << 20])) : 1 << 40
         var report = host.gauge.report(SpaceGauge.Sample(freeBytes: free), applied: core.applied)
         if now < host.lowSpaceUntil {

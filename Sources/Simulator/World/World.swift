@@ -25,7 +25,7 @@ public struct World {
         public var scenario: Scenario?
         /// Adds a rolling upgrade to the usual faults.
         public var upgrades: Bool = false
-        /// Adds Redis clients, and runs the server's request pipeline. No fault or operator discards data.
+        /// Adds Redis clients. No fault or operator discards data.
         public var usesRedis: Bool = false
         /// Redis clients also delete more than one entry can.
         var deletesInBulk: Bool = false

@@ -112,7 +112,16 @@ final class WorldNode {
         case request(World.Request)
         /// Of the node itself, or of another one.
         case proposal((inout World, Result<MachineReply, KvError>) throws -> Void)
+        case clientWrite((inout World, Result<MachineReply, KvError>) throws -> Void)
         case read((inout World, Result<any ReadSnapshot, KvError>) throws -> Void)
+
+        /// A client's result may precede the local write of its entry.
+        var isClient: Bool {
+            switch self {
+            case .request, .clientWrite: true
+            case .proposal, .read: false
+            }
+        }
     }
 
     struct Seen: Equatable {
