@@ -12,6 +12,8 @@ struct ModelCluster {
     var down: Set<HostID> = []
     /// The controller cannot reach them, but the groups' leaders can.
     var hidden: Set<HostID> = []
+    /// Their last reports stay in effect.
+    var late: Set<HostID> = []
     var freeBytes: [HostID: UInt64] = [:]
     /// By replica name.
     var failed: Set<String> = []
@@ -57,7 +59,7 @@ struct ModelCluster {
     mutating func run(_ rounds: Int) {
         for _ in 0..<rounds {
             now += 1_000
-            for host in registry.hosts where !down.union(hidden).contains(host.id) {
+            for host in registry.hosts where !down.union(hidden).union(late).contains(host.id) {
                 planner.record(report(host), now: now)
             }
             let statuses = registry.groups.flatMap { survey($0) }

@@ -96,6 +96,18 @@ import Testing
         #expect(cluster.load("h3") == 0 && cluster.waits.contains("free disk space"))
     }
 
+    @Test func newReplicaCountsUntilItsHostReportsAgain() throws {
+        var cluster = ModelCluster(zones: ["a", "b", "c", "a"])
+        cluster.add(zone: "c")
+        (cluster.groupBytes, cluster.freeBytes, cluster.catchesUp) = (4 << 30, ["h4": 6 << 30], false)
+        try cluster.registry.apply(.drain(host: "h2"))
+        cluster.run(20)
+        #expect(cluster.load("h4") == 1)
+        (cluster.catchesUp, cluster.late) = (true, ["h4"])
+        cluster.run(4)
+        #expect(cluster.registry.replicas(on: "h4").filter { $0.gid != .controller }.map(\.state) == [.member])
+    }
+
     @Test func rebuildsAreLimitedAndRemoveNothingEarly() throws {
         var cluster = ModelCluster(hosts: 6)
         cluster.catchesUp = false

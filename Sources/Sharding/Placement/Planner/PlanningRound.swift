@@ -18,7 +18,7 @@ struct PlanningRound {
     var failedHosts: [HostID] = []
     /// The number of shard group replicas that each host has once the pending changes have finished.
     var load: [HostID: Int] = [:]
-    /// The size of the replicas that are joining each host.
+    /// The size of each host's new replicas, which its reported free space may not include.
     var incomingBytes: [HostID: UInt64] = [:]
 
     init(
@@ -46,7 +46,7 @@ struct PlanningRound {
         if let address = alarmed.map(\.address).min() {
             return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
         }
-        for replica in registry.groups.flatMap(\.replicas) where replica.state == .joining {
+        for replica in registry.groups.flatMap(\.replicas) where planner.unmeasured[replica.name] != nil {
             if let host = replica.host { incomingBytes[host, default: 0] += dataBytes(of: replica.gid) }
         }
         var idle: [ManagedGroup] = []

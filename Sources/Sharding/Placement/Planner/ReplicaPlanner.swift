@@ -32,6 +32,8 @@ package struct ReplicaPlanner: Sendable {
     private(set) var missingSince: [String: UInt64] = [:]
     /// By replica name.
     private(set) var stalls: [String: ReplicaStall] = [:]
+    /// By replica name: when it finished joining, or `.max` before that. Its host has not reported since.
+    private(set) var unmeasured: [String: UInt64] = [:]
     /// Since when a group has had no healthy member.
     private(set) var unavailableSince: [GroupID: UInt64] = [:]
     private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
@@ -77,6 +79,7 @@ package struct ReplicaPlanner: Sendable {
     private mutating func observe(_ registry: HostRegistry, _ statuses: [GroupID: [NodeStatus]], now: UInt64) {
         let old = self
         (views, missingSince, stalls, unavailableSince, memberAddresses) = ([:], [:], [:], [:], [:])
+        unmeasured = [:]
         contacts = contacts.filter { now < $1.time + timing.hostTimeout || registry[host: $0] != nil }
         failures = failures.filter { now < $1.time + 2 * timing.backoff.upperBound }
         for group in registry.groups {
@@ -88,6 +91,9 @@ package struct ReplicaPlanner: Sendable {
                 unavailableSince[group.gid] = old.unavailableSince[group.gid] ?? now
             }
             for replica in group.replicas where replica.state.runs {
+                let joinedAt = replica.state == .joining ? .max : old.unmeasured[replica.name].map { min($0, now) }
+                let reportedAt = replica.host.flatMap { contacts[$0]?.time } ?? 0
+                if let joinedAt, reportedAt <= joinedAt { unmeasured[replica.name] = joinedAt }
                 let member = view?[replica.id]
                 let (status, stall) = (responses.first { $0.id == replica.id }, old.stalls[replica.name])
                 stalls[replica.name] =
