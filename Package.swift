@@ -52,12 +52,14 @@ var products: [Product] = [
 var dependencies: [Package.Dependency] = [
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
+    .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
 ]
 
 let argumentParser: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
+let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 
 var targets: [Target] = [
     // The C libraries under the engines, and two checksums.
@@ -233,6 +235,14 @@ var targets: [Target] = [
         ],
         swiftSettings: tests),
 
+    // Migration, snapshots, repair and exports, without I/O.
+    .target(
+        name: "FlotillaTransfer",
+        dependencies: [
+            "Bytes", "Engines", "FlotillaSharding", "FlotillaTelemetry", "Keyspace", "RaftHost", "RaftLog", logging,
+        ],
+        path: "Sources/Transfer", swiftSettings: settings),
+
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(
         name: "FlotillaDashboardModel",
@@ -253,6 +263,7 @@ var targets: [Target] = [
         dependencies: [
             "FlotillaDataModel", "Bytes", "FlotillaClientCore", "Engines", "Keyspace", "RaftLog", "FlotillaSharding",
             "FlotillaAuth", "FlotillaPipeline", "FlotillaRESP", "FlotillaPlacement", "FlotillaHealth",
+            "FlotillaTelemetry", "FlotillaTransfer", "RaftHost", logging,
         ],
         path: "Sources/Simulator", exclude: ["flotilla-sim"],
         swiftSettings: settings),
@@ -349,7 +360,6 @@ if !coreOnly {
         .package(url: "https://github.com/grpc/grpc-swift-2", from: "2.4.3"),
         .package(url: "https://github.com/grpc/grpc-swift-protobuf", from: "2.4.1"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
@@ -358,7 +368,6 @@ if !coreOnly {
     let grpcCore: Target.Dependency = .product(name: "GRPCCore", package: "grpc-swift-2")
     let grpcProtobuf: Target.Dependency = .product(name: "GRPCProtobuf", package: "grpc-swift-protobuf")
     let protobuf: Target.Dependency = .product(name: "SwiftProtobuf", package: "swift-protobuf")
-    let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 
     targets += [
         // Certificates, and TLS for listeners and outgoing connections.
@@ -448,7 +457,7 @@ if !coreOnly {
         .target(
             name: "FlotillaServer",
             dependencies: [
-                "FlotillaPipeline", "FlotillaScripting",
+                "FlotillaPipeline", "FlotillaScripting", "FlotillaTransfer",
                 "FlotillaAuth", protobuf, "FlotillaHashing",
                 "FlotillaDataModel",
                 "FlotillaTLS",
@@ -465,6 +474,7 @@ if !coreOnly {
             name: "FlotillaHost",
             dependencies: [
                 "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
+                "FlotillaTransfer",
                 "FlotillaServer", "FlotillaSharding", "Keyspace", "RaftLog", "Wire", grpcCore, grpcProtobuf, logging,
             ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(
@@ -472,7 +482,7 @@ if !coreOnly {
             dependencies: [
                 "FlotillaTestTraits", logging, "FlotillaAuth", "FlotillaDataModel", grpcCore, "FlotillaAdmission",
                 "Keyspace", "Bytes",
-                "Client", "FlotillaPipeline", "FlotillaServer",
+                "Client", "FlotillaPipeline", "FlotillaServer", "FlotillaTransfer",
                 "FlotillaHTTPService", "RaftLog",
                 "FlotillaTelemetry", "Wire",
                 "FlotillaSharding", "Engines", .product(name: "NIOCore", package: "swift-nio"),
@@ -519,7 +529,7 @@ if !coreOnly {
             dependencies: [
                 "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
                 "FlotillaDataModel",
-                "FlotillaCYAML", "FlotillaHealth",
+                "FlotillaCYAML", "FlotillaHealth", "FlotillaTransfer",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",
                 "FlotillaDashboard", "FlotillaEngineBench", "FlotillaInspect", "FlotillaWorkloads",

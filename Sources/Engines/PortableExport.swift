@@ -82,12 +82,12 @@ public enum PortableExport {
         }
     }
 
-    typealias Chunk = (name: String, bytes: [UInt8], firstKey: [UInt8], rowBytesSoFar: UInt64)
+    package typealias Chunk = (name: String, bytes: [UInt8], firstKey: [UInt8], rowBytesSoFar: UInt64)
 
     /// Passes the family's chunks to `take`, in order.
-    static func split(_ family: FamilyID, of snapshot: any ReadSnapshot, _ take: (Chunk) throws(EngineError) -> Void)
-        throws(EngineError) -> FamilyManifest
-    {
+    package static func split(
+        _ family: FamilyID, of snapshot: any ReadSnapshot, _ take: (Chunk) throws(EngineError) -> Void
+    ) throws(EngineError) -> FamilyManifest {
         var tally = FamilyTally()
         var files: [FamilyManifest.File] = []
         var firstKey: [UInt8] = []
@@ -119,11 +119,20 @@ public enum PortableExport {
     public static func load(
         _ manifest: FamilyManifest, from directory: String, with loader: any FamilyLoader
     ) throws(EngineError) {
+        try load(manifest, from: directory, with: loader) { (path) throws(EngineError) in
+            try readFile(path, limit: EngineLimits.valueBytesMax + (4 << 20))
+        }
+    }
+
+    package static func load(
+        _ manifest: FamilyManifest, from directory: String, with loader: any FamilyLoader,
+        read: (_ path: String) throws(EngineError) -> [UInt8]
+    ) throws(EngineError) {
         var tally = FamilyTally()
         do throws(EngineError) {
             for file in manifest.files {
                 let path = try ExportFile.path(file, in: directory)
-                let bytes = try readFile(path, limit: EngineLimits.valueBytesMax + (4 << 20))
+                let bytes = try read(path)
                 guard bytes.count == Int(file.bytes), crc32c(bytes) == file.crc32c else {
                     throw .corruption(place: path)
                 }

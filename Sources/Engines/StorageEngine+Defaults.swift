@@ -53,16 +53,16 @@ extension StorageEngine {
 }
 
 /// Loads a family through ordinary write batches.
-private final class BatchLoader: FamilyLoader {
+package final class BatchLoader: FamilyLoader {
     private static let batchBytes: Int = 512 << 10
 
     private let engine: any StorageEngine
     private let family: FamilyID
     var batch: WriteBatch = WriteBatch()
 
-    init(_ engine: any StorageEngine, _ family: FamilyID) { (self.engine, self.family) = (engine, family) }
+    package init(_ engine: any StorageEngine, _ family: FamilyID) { (self.engine, self.family) = (engine, family) }
 
-    func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
+    package func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
         batch.put(family, key: key, value: value)
         try writeIfFull()
     }
@@ -73,10 +73,10 @@ private final class BatchLoader: FamilyLoader {
         batch.removeAll()
     }
 
-    func finish() throws(EngineError) { try engine.write(batch, durability: .synced) }
+    package func finish() throws(EngineError) { try engine.write(batch, durability: .synced) }
 
     /// If this fails, the family is still unmapped, and the next start drops it.
-    func abandon() {
+    package func abandon() {
         try? engine.dropFamily(family)
         try? engine.createFamily(family)
     }

@@ -3,10 +3,12 @@ package final class WatchedSnapshot: ReadSnapshot {
     package typealias Check = @Sendable (_ slice: Duration, _ bytes: Int) throws(EngineError) -> Void
 
     private let base: any ReadSnapshot
+    private let sliceBytes: Int
     private let check: Check
 
-    /// - Parameter check: called after each MiB that a cursor has shown, with the CPU time and the size of that slice.
-    package init(_ base: any ReadSnapshot, check: @escaping Check) {
+    /// - Parameter check: called after each slice that a cursor has read, with its CPU time and its size.
+    package init(_ base: any ReadSnapshot, sliceBytes: Int = 1 << 20, check: @escaping Check) {
+        self.sliceBytes = sliceBytes
         self.base = base
         self.check = check
     }
@@ -18,7 +20,8 @@ package final class WatchedSnapshot: ReadSnapshot {
     package func cursor(
         _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading: CursorContents
     ) throws(EngineError) -> any Cursor {
-        WatchedCursor(try base.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: reading), check)
+        let cursor = try base.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: reading)
+        return WatchedCursor(cursor, sliceBytes, check)
     }
 
     package func close() { base.close() }
@@ -26,11 +29,13 @@ package final class WatchedSnapshot: ReadSnapshot {
 
 private final class WatchedCursor: Cursor {
     private let base: any Cursor
+    private let sliceBytes: Int
     private let check: WatchedSnapshot.Check
     private var uncheckedBytes = 0
     private var checkedAt = SliceRest.threadTime
 
-    init(_ base: any Cursor, _ check: @escaping WatchedSnapshot.Check) {
+    init(_ base: any Cursor, _ sliceBytes: Int, _ check: @escaping WatchedSnapshot.Check) {
+        self.sliceBytes = sliceBytes
         self.base = base
         self.check = check
     }
@@ -40,7 +45,7 @@ private final class WatchedCursor: Cursor {
     func next<Result>(
         _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
     ) throws(EngineError) -> Result? {
-        if uncheckedBytes >= 1 << 20 {
+        if uncheckedBytes >= sliceBytes {
             try check(max(.zero, SliceRest.threadTime - checkedAt), exchange(&uncheckedBytes, with: 0))
             checkedAt = SliceRest.threadTime
         }

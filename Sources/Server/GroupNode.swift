@@ -5,6 +5,7 @@ internal import FlotillaAdmission
 internal import FlotillaHTTPService
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 public import Logging
 internal import RaftHost
@@ -45,7 +46,7 @@ public final class GroupNode: Sendable {
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
         let target = MoveTarget(node: node)
         let source = MoveSource(node: node)
-        let arrivals = ArrivalLog()
+        let arrivals = ArrivalLog(node.runtime)
         let group = LocalGroup(
             node: node, source: source, target: target, controllerVersion: controllers.reportedVersion)
         let host = NodeHost(options, access: node.access, log: node.log) { node.clusterID }
@@ -62,7 +63,7 @@ public final class GroupNode: Sendable {
             feed.flags = map.notifications
             pipeline.adopt(map)
             notifier.tick()
-            source.hear(map)
+            source.adopt(map)
             host.forwarder.adopt(map)
         }
         let meters = options.respPort.map { _ in RedisMeters() }
@@ -131,9 +132,9 @@ public final class GroupNode: Sendable {
                 } catch {
                     return node.failToStart(error)
                 }
-                let mover = ShardMover(node: node, controllers: controllers, target: target, arrivals: arrivals) {
-                    adopt($0)
-                }
+                let controller = GroupController(node: node, link: controllers, adoptUnverified: adopt)
+                let mover = ShardMover(
+                    node: node, controllers: controller, target: target, arrivals: arrivals, note: adopt)
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
                     tasks.addTask { await node.trimPaddedExpiries() }

@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 from checks import check
+from docs_checks import run_transcript
 from engine_checks import file_contents
 from harness import ROOT, Writers, require
 from managed_cluster import one_host, two_groups
@@ -85,6 +86,23 @@ def exercise(program):
     require("LEVELDB" in report, f"the engine is not ranked: {report}")
 
 
+def require_version_gate(program):
+    """The fixture is a host of release 0.3.0, with a backup."""
+    start, other = f"{program} start --engine leveldb", "--data-dir other --listen 127.0.0.1:51051 --join 127.0.0.1:"
+    run_transcript(
+        f"$ tar -xf '{ROOT}/Tests/Fixtures/host-directory-1-version-4/host.tar.gz'; cp flotilla-host/HOST saved\n"
+        "$ refused() { ! timeout 60 \"$@\" 2>error && grep 'leveldb needs cluster version 5' error; }\n"
+        f"$ refused {start} --convert; cmp flotilla-host/HOST saved\n"
+        f"$ refused {program} snapshot convert --from flotilla-host/replicas/controller-0 --to copy --engine leveldb\n"
+        f"$ {start} {other}51051 &\n"
+        "$ refused flotilla init --from $PWD/backups --endpoints 127.0.0.1:51051; kill $!; wait; rm -r other\n"
+        "$ flotilla start &\n$ flotilla upgrade status --timeout 60\n"
+        f"$ refused {start} {other}50051; test ! -e other/HOST\n"
+        f"$ flotilla upgrade finalize --timeout 60; kill $!; wait\n$ {start} --convert &\n"
+        "$ until grep -qs leveldb flotilla-host/replicas/group-*/FLOTILLA; do sleep 0.2; done\n"
+        "$ flotilla kv get hello --timeout 60\nworld")
+
+
 # The unit tests are the only product that builds EngineConformance.
 @check(["leveldb"], builds=["flotilla", "flotillaPackageTests"], slow="it compiles a program")
 def outside_engine_passes_conformance(engine):
@@ -95,4 +113,6 @@ def outside_engine_passes_conformance(engine):
 @check(["leveldb"], builds=["flotilla"], slow="it compiles a program")
 def outside_engine_serves_beside_stock_hosts(engine):
     with tempfile.TemporaryDirectory() as directory:
-        exercise(compile_example(directory, "flotilla-leveldb"))
+        program = compile_example(directory, "flotilla-leveldb")
+        exercise(program)
+        require_version_gate(program)

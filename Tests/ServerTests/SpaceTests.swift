@@ -2,6 +2,7 @@ import Engines
 import FlotillaDataModel
 import FlotillaServer
 import FlotillaSharding
+import FlotillaTransfer
 import Foundation
 import Keyspace
 import RaftLog

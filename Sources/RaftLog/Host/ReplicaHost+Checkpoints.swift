@@ -16,18 +16,6 @@ extension ReplicaHost {
     /// Makes a leader announce its commit index, and a follower apply, without waiting for the next tick.
     package func expedite() { post(.expedite) }
 
-    /// Returns false if the entry is not applied in time, or if the task is cancelled.
-    package func waitUntilApplied(_ index: LogIndex, timeout: Duration) async -> Bool {
-        let start: ContinuousClock.Instant = .now
-        while status.applied < index {
-            let waited: Duration = .now - start
-            guard waited < timeout, !Task.isCancelled else { return false }
-            expedite()
-            try? await Task.sleep(for: min(.microseconds(100) + waited / 8, .milliseconds(20)), tolerance: .zero)
-        }
-        return true
-    }
-
     /// See `ReplicaDriver.holdLog`.
     package func holdLog(for duration: Milliseconds) { post(.holdLog(duration)) }
 

@@ -56,39 +56,24 @@ extension ReplicaHost {
     public func install(
         _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String
     ) throws(EngineError) {
-        try install(header, manifests: manifests, from: directory, deletesLoadedFiles: false) { _ in true }
-    }
-
-    /// - Parameter fits: is called before each family is loaded.
-    package func install(
-        _ header: SnapshotHeader, manifests: [FamilyManifest], from directory: String, deletesLoadedFiles: Bool,
-        fits: (FamilyManifest) -> Bool
-    ) throws(EngineError) {
         guard manifests.count == header.families.count else { throw .corruption(place: "snapshot header") }
         var loaded: [FamilyID] = []
         do throws(EngineError) {
             for (number, manifest) in manifests.enumerated() {
-                guard fits(manifest) else { throw .noSpace(place: directory) }
                 loaded.append(try load(manifest, from: "\(directory)/\(number)"))
-                if deletesLoadedFiles { removeTree("\(directory)/\(number)", itself: true) }
             }
         } catch {
             chores.post(.drop(loaded))
             throw error
         }
-        leave([.install(SnapshotInstall(header: header, families: loaded))])
+        install(SnapshotInstall(header: header, families: loaded))
     }
+
+    package func install(_ snapshot: SnapshotInstall) { leave([.install(snapshot)]) }
 
     /// Loads an exported family into a new one that nothing maps.
     public func load(_ manifest: FamilyManifest, from directory: String) throws(EngineError) -> FamilyID {
-        try load(manifest, from: directory) { _ in }
-    }
-
-    package func load(
-        _ manifest: FamilyManifest, from directory: String, willStart: (FamilyID) -> Void
-    ) throws(EngineError) -> FamilyID {
         let family = try families.take()
-        willStart(family)
         do throws(EngineError) { try engine.ingest(manifest, from: directory, into: family) } catch {
             chores.post(.drop([family]))
             throw error
@@ -98,9 +83,7 @@ extension ReplicaHost {
 
     /// Notes, durably, that a loaded family is what the log calls `name`, and tries again what waits for it.
     public func stage(_ name: String, _ staged: StagedFamily) throws(EngineError) {
-        var batch = WriteBatch()
-        layout.putStaged(name, staged, in: &batch)
-        try engine.write(batch, durability: .synced)
+        try stagedFamilies.put(name, staged)
         leave([.staged])
     }
 
@@ -126,41 +109,21 @@ extension ReplicaHost {
         _ name: String, noted note: [UInt8],
         _ change: (_ row: ([UInt8]) throws(EngineError) -> [UInt8]?) throws(EngineError) -> StagedChange
     ) throws(EngineError) -> Bool {
-        // The writer maps what is staged by what it has read: between its look and its write nobody may change that.
-        try writing.withLock { _ throws(EngineError) in try changeStagedAlone(name, noted: note, change) }
-    }
-
-    private func changeStagedAlone(
-        _ name: String, noted note: [UInt8],
-        _ change: (_ row: ([UInt8]) throws(EngineError) -> [UInt8]?) throws(EngineError) -> StagedChange
-    ) throws(EngineError) -> Bool {
-        let snapshot = try engine.snapshot()
-        defer { snapshot.close() }
-        guard let staged = try layout.staged(name, in: snapshot), staged.note == note else { return false }
-        let change = try change { (key) throws(EngineError) in
-            try staged.family.flatMap { (family) throws(EngineError) in try snapshot.get(family, key: key) }
-        }
-        var family = staged.family
-        if family == nil, !change.rows.isEmpty { family = try families.take() }
-        var batch = WriteBatch()
-        if let family {
-            for row in change.rows {
-                if let value = row.value {
-                    batch.put(family, key: row.key, value: value)
-                } else {
-                    batch.delete(family, key: row.key)
-                }
+        try editStaged { (staged) throws(EngineError) in
+            try staged.change(name, noted: note) { (row) throws(EngineError) in
+                let changed = try change(row)
+                return (changed.rows, changed.note)
             }
         }
-        layout.putStaged(name, StagedFamily(family: family, note: change.note), in: &batch)
-        // None of it may lag. What does, of other families, isn't written for its sake: the shard may be frozen.
-        do throws(EngineError) { try engine.write(batch, durability: .logged) } catch {
-            // Nothing has mapped it.
-            if staged.family == nil, let family { chores.post(.drop([family])) }
-            throw error
-        }
-        return true
     }
+
+    /// Runs `edit` between two write batches, because apply may map a staged family that it has read.
+    package func editStaged<Value>(_ edit: (StagedFamilies) throws(EngineError) -> Value) throws(EngineError) -> Value
+    where Value: Sendable {
+        try writing.withLock { _ throws(EngineError) in try edit(stagedFamilies) }
+    }
+
+    private var stagedFamilies: StagedFamilies { StagedFamilies(engine, layout, families, drop: discard) }
 
     /// What waits may be tried again: it is staged already.
     public func tryStagedAgain() { leave([.staged]) }
@@ -169,25 +132,7 @@ extension ReplicaHost {
     ///
     /// - Parameter note: they go only if this is noted of them.
     public func discardStaged(_ names: [String], noted note: [UInt8]? = nil) throws(EngineError) {
-        // As in `changeStaged`: what the writer maps meanwhile must not go.
-        let dropped = try writing.withLock { _ throws(EngineError) in try discardStagedAlone(names, noted: note) }
-        if !dropped.isEmpty { chores.post(.drop(dropped)) }
-    }
-
-    private func discardStagedAlone(_ names: [String], noted note: [UInt8]?) throws(EngineError) -> [FamilyID] {
-        let snapshot = try engine.snapshot()
-        defer { snapshot.close() }
-        var batch = WriteBatch()
-        var dropped: [FamilyID] = []
-        for name in names {
-            guard let staged = try layout.staged(name, in: snapshot), note == nil || staged.note == note else {
-                continue
-            }
-            layout.deleteStaged(name, in: &batch)
-            if let family = staged.family { dropped.append(family) }
-        }
-        if !batch.isEmpty { try engine.write(batch, durability: .synced) }
-        return dropped
+        try editStaged { (staged) throws(EngineError) in try staged.discard(names, noted: note) }
     }
 
     /// Families that were loaded and are not needed after all.

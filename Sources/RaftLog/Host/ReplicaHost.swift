@@ -87,6 +87,37 @@ public struct ReplicaStatus: Sendable {
     public var waitsFor: String?
 }
 
+extension ReplicaStatus {
+    package init(_ driver: ReplicaDriver) {
+        self.init(id: driver.id)
+        update(from: driver, includesPeers: true)
+    }
+
+    mutating func update(from driver: ReplicaDriver, includesPeers: Bool) {
+        let core = driver.core
+        if includesPeers || role != core.role || membership.index != core.membership.index {
+            matches.removeAll(keepingCapacity: true)
+            live.removeAll(keepingCapacity: true)
+            for member in core.membership.members where core.isLeader {
+                matches[member.id] = core.match(of: member.id)
+                if core.isLive(member.id) { live.insert(member.id) }
+            }
+        }
+        role = core.role
+        term = core.term
+        leader = core.leader
+        commit = core.commit
+        applied = core.applied
+        firstIndex = core.firstIndex
+        last = core.lastPosition
+        membership = core.membership
+        clockAhead = driver.clockAhead
+        snapshotsInstalled = driver.snapshotsInstalled
+        hasCommittedInTerm = core.hasCommittedInTerm
+        waitsFor = driver.waitsFor
+    }
+}
+
 /// The shell of one replica: it carries out what its driver says.
 ///
 ///     callers, network ──> driver ──messages──> transport
@@ -380,28 +411,8 @@ public final class ReplicaHost<Machine: StateMachine>: Sendable {
 
     /// - Parameter looksAround: also how the others are. Between ticks that is looked up only where it may be something else.
     func publish(_ driver: ReplicaDriver, condition: EngineError?, sent: UInt64, looksAround: Bool = true) {
-        let core = driver.core
         published.withLock { status in
-            if looksAround || status.role != core.role || status.membership.index != core.membership.index {
-                status.matches.removeAll(keepingCapacity: true)
-                status.live.removeAll(keepingCapacity: true)
-                for member in core.membership.members where core.isLeader {
-                    status.matches[member.id] = core.match(of: member.id)
-                    if core.isLive(member.id) { status.live.insert(member.id) }
-                }
-            }
-            status.role = core.role
-            status.term = core.term
-            status.leader = core.leader
-            status.commit = core.commit
-            status.applied = core.applied
-            status.firstIndex = core.firstIndex
-            status.last = core.lastPosition
-            status.membership = core.membership
-            status.clockAhead = driver.clockAhead
-            status.snapshotsInstalled = driver.snapshotsInstalled
-            status.hasCommittedInTerm = core.hasCommittedInTerm
-            status.waitsFor = driver.waitsFor
+            status.update(from: driver, includesPeers: looksAround)
             if let condition { status.condition = condition }
             status.snapshotsSent += sent
         }

@@ -3,6 +3,7 @@ package import FlotillaHTTPService
 internal import FlotillaPipeline
 internal import FlotillaTLS
 internal import FlotillaTelemetry
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import Synchronization

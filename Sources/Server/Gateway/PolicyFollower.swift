@@ -1,4 +1,5 @@
 internal import FlotillaAuth
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 

@@ -2,6 +2,7 @@ internal import Client
 internal import Engines
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Keyspace
 internal import Logging
@@ -52,6 +53,11 @@ extension HostAgent {
     }
 
     func initialize(_ request: InitRequest) async throws {
+        if let controllers = request.adopt {
+            do { try await options.gateway.checkEngine(engine, controllers: controllers) } catch {
+                throw KvError(.failedPrecondition, error.description)
+            }
+        }
         try await join(ClusterInitializer(own: identify(), options: options, peers: peers).run(request))
     }
 
@@ -74,7 +80,7 @@ extension HostAgent {
     /// Refuses a copied directory, and one of another cluster. Without a response, the host starts from its own state.
     func checkDirectory() async throws {
         if let registry, directory.contents.created.isEmpty {
-            try await options.gateway.checkEngine(directory.contents.engine, controllers: registry.controllers)
+            try await options.gateway.checkEngine(engine, controllers: registry.controllers)
         }
         async let responses = askPeers(options.join + [options.address])
         if registry != nil { try await report(isStarting: true) }
@@ -173,7 +179,7 @@ extension HostAgent {
             // Checked before the directory is bound to this address.
             var trial = cluster
             if let rejection = trial.admit(makeReport(cluster, isStarting: false)) { throw Self.rejected(rejection) }
-            try await options.gateway.checkEngine(directory.contents.engine, controllers: cluster.controllers)
+            try await options.gateway.checkEngine(engine, controllers: cluster.controllers)
             try join(cluster)
         } else if !exchange(&contact.hasLoggedWait, with: true) {
             log.info(

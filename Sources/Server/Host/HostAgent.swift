@@ -29,6 +29,7 @@ package actor HostAgent {
     private(set) var monitor: ReadinessMonitor?
 
     package var id: HostID { directory.contents.id }
+    var engine: EngineName { directory.contents.engine }
     package var registry: HostRegistry? { directory.contents.registry }
 
     package init(_ options: HostOptions, log: Logger) throws {
@@ -41,8 +42,6 @@ package actor HostAgent {
     package func start() async throws {
         try await checkDirectory()
         directory.contents.starts += 1
-        // A host with a full disk must still start its replicas.
-        if registry == nil { try directory.save() }
         if registry == nil, options.initializesItself {
             var cluster = HostRegistry(id: randomID(), settings: HostRegistry.Settings())
             cluster.settings.replicas = 1
@@ -52,6 +51,8 @@ package actor HostAgent {
         }
         // A wiped host must not tell its first clients to run `flotilla init`.
         if registry == nil { try await fetchRegistry() }
+        // A host with a full disk must still start its replicas.
+        if registry == nil { try directory.save() }
         let gateway = try await Gateway(
             options.gateway, cluster: registry.map(Gateway.Cluster.init), services: [HostService(agent: self)], log: log
         )

@@ -41,6 +41,7 @@ struct HostDirectory {
         lock = try DirectoryLock.making(path)
         saved = try Self.read(path)
         contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .default)
+        if contents.registry == nil, let engine = options.engine { contents.engine = engine }
         try requireEngines()
         guard contents.address == options.address || contents.registry == nil else {
             throw ServeError(
@@ -54,8 +55,10 @@ struct HostDirectory {
                 "\(path) uses \(contents.engine); add --convert to change it to \(engine), or omit --engine",
                 exitCode: 64)
         }
-        if engine != contents.engine, let format = replicas.compactMap({ $0.identity?.format }).max() {
-            try VersionGate.checkEngine(engine, active: ClusterVersion(directoryFormat: format))
+        for case (let path, let identity?) in replicas where engine != contents.engine && identity.hasJoined == true {
+            let assigned = contents.registry?.replicas(on: contents.id) ?? []
+            guard assigned.contains(where: { $0.state.runs && path.hasSuffix("/\($0.name)") }) else { continue }
+            try VersionGate.checkEngine(engine, active: ClusterVersion(directoryFormat: identity.format))
         }
         contents.engine = engine
     }

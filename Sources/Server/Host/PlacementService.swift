@@ -2,6 +2,7 @@ internal import Client
 internal import FlotillaPlacement
 package import FlotillaServer
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Keyspace
 internal import Logging

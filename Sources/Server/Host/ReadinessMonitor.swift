@@ -1,6 +1,7 @@
 internal import Client
 internal import FlotillaPlacement
 internal import FlotillaServer
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import Synchronization

@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -9,7 +10,7 @@ internal import Synchronization
 final class ControllerDesk: Sendable {
     private struct State {
         var core: ControllerCore
-        var alarm: Task<Void, Never>?
+        var alarm: Task<Void, any Error>?
         /// Who waits, by number; `nil`: has gone before it began to.
         var waiting: [UInt64: CheckedContinuation<Void, Never>?] = [:]
     }
@@ -75,7 +76,7 @@ final class ControllerDesk: Sendable {
         let steps = state.withLock { state in
             let steps = input(&state.core)
             state.alarm?.cancel()
-            state.alarm = Alarm.ring(at: state.core.wakeAt) { [weak self] in
+            state.alarm = node.runtime.timer(at: state.core.wakeAt) { [weak self] in
                 self?.act { $0.woken(now: HostClock.monotonic()) }
             }
             return steps

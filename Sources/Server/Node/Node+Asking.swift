@@ -1,19 +1,11 @@
 internal import Engines
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
 
 /// Asking a node's own replica.
 extension Node {
-    /// Does something with what is on the disk. If a row of it can't be trusted, people hear of that, and a replica that is
-    /// whole is to lead.
-    func noticingDamage<Result>(_ body: () throws -> Result) rethrows -> Result {
-        do { return try body() } catch {
-            if let error = error as? EngineError { host?.noteDamage(error) }
-            throw error
-        }
-    }
-
     /// Proposes and waits for the answer; failures as a `KvError`.
     ///
     /// - Parameter isUrgent: of the group itself, so that nothing that clients have waiting keeps it out.
@@ -72,15 +64,6 @@ extension Node {
         post.yield()
         for await _ in news where !leaderAddress.isEmpty { break }
         return leaderAddress
-    }
-
-    func notLeader() -> KvError {
-        let leader = leaderAddress
-        if leader.isEmpty {
-            return KvError(
-                .noLeader, "\(options.role) \(options.gid) has no leader", retryAfterMilliseconds: 50)
-        }
-        return KvError(.notLeader, "node \(options.id) is not the leader", leader: leader)
     }
 
     func unavailable() -> KvError {

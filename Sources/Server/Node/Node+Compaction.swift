@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import RaftHost

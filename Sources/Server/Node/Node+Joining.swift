@@ -1,4 +1,5 @@
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 

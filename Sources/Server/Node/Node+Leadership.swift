@@ -1,4 +1,5 @@
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -19,20 +20,6 @@ extension Node {
         host?.transferLeadership(to: successor)
     }
 
-    /// A voter that would keep leadership. Returns `nil` if there is none, or if this node does not lead.
-    ///
-    /// It asks over the connections of the peer probe, since an expired certificate opens no new ones.
-    func fitSuccessor(needsSpace: Bool) async -> ReplicaID? {
-        guard let replica = host?.status, replica.role == .leader else { return nil }
-        let candidates = RoomSuccessor.candidates(
-            for: id, in: replica.membership, live: replica.live, matches: replica.matches)
-        let successor = await RoomSuccessor.first(among: candidates) { member in
-            guard let found = await identify(address(of: member)), found.id == member.id else { return false }
-            return !found.declinesLeadership && found.blockedAt == 0 && !(needsSpace && found.isShortOfSpace)
-        }
-        return successor?.id
-    }
-
     /// Returns once the target leads. Without a target, it picks the most up-to-date other voter.
     func transferLeadership(to requested: ReplicaID?) async throws(KvError) {
         guard let host else { throw unavailable() }
@@ -49,7 +36,7 @@ extension Node {
         }
         log.info("transferring leadership to node \(target)")
         host.transferLeadership(to: target)
-        guard await waitForReplica(upTo: .seconds(5), until: { $0.leader == target }) else {
+        guard await waitForReplica(upTo: 5_000, until: { $0.leader == target }) else {
             throw KvError(.unavailable, "node \(target) did not become the leader within 5 s; see `flotilla health`")
         }
     }

@@ -1,4 +1,5 @@
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -83,7 +84,7 @@ extension Node {
         let (changes, post) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let follower = follow { post.yield() }
         defer { unfollow(follower) }
-        let alarm = Alarm.ring(at: HostClock.monotonic() + Self.catchUpMax) { post.finish() }
+        let alarm = runtime.timer(at: HostClock.monotonic() + Self.catchUpMax) { post.finish() }
         defer { alarm?.cancel() }
         post.yield()
         for await _ in changes {

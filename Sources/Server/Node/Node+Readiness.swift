@@ -1,6 +1,7 @@
 internal import FlotillaAuth
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -19,19 +20,9 @@ extension Node {
         let leader: NodeStatus? =
             own.role == .leader ? own : await statusCalls.status(of: own.leaderAddress, isBrief: true)
         guard let leader, leader.role == .leader, leader.gid == own.gid else { return ["the leader does not respond"] }
-        if await waitForReplica(upTo: .seconds(1), until: { $0.applied >= leader.commitIndex }) { return [] }
+        if await waitForReplica(upTo: 1_000, until: { $0.applied >= leader.commitIndex }) { return [] }
         return [
             "the node is \(leader.commitIndex - min(leader.commitIndex, host?.status.applied ?? 0)) entries behind the leader"
         ]
-    }
-
-    /// Returns false on timeout or cancellation.
-    func waitForReplica(upTo timeout: Duration, until condition: (ReplicaStatus) -> Bool) async -> Bool {
-        let deadline: ContinuousClock.Instant = .now + timeout
-        while let status = host?.status {
-            if condition(status) { return true }
-            guard .now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil else { break }
-        }
-        return false
     }
 }

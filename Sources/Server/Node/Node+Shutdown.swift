@@ -1,5 +1,6 @@
 internal import FlotillaHTTPService
 internal import FlotillaPipeline
+internal import FlotillaTransfer
 internal import Logging
 internal import RaftHost
 internal import RaftLog

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Logging
 internal import RaftHost
 internal import RaftLog
@@ -74,7 +75,7 @@ extension Node {
             }
             ledger.record(report, of: id, now: HostClock.monotonic())
         }
-        if exports.closeStreams(where: space.mustEndStream) {
+        if exports.closeStreams(where: transferSpace.mustEndStream) {
             log.warning("closed a streamed export to free disk space")
         }
         if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }

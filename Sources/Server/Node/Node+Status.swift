@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -43,7 +44,7 @@ extension Node {
             status.filesystem = space.name
         }
         status.isShortOfSpace =
-            space.isShort || space.lacksSpaceToCatchUp(needsShard: self.host?.status.waitsFor != nil)
+            space.isShort || transferSpace.lacksSpaceToCatchUp(needsShard: self.host?.status.waitsFor != nil)
         status.refusesWrites = role == .leader && space.account.withLedger { $0.refusesWrites }
         status.httpAddress = httpAddress
         status.respAddress = respAddress

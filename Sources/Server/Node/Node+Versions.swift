@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -49,6 +50,10 @@ extension Node {
     /// Durably raises the directory format, so that builds without `version` refuse the directory.
     func prepare(for version: ClusterVersion) async throws {
         try VersionGate.checkBuild(of: "the node at \(options.address)", supports: .newest, needs: version)
+        // A group's node has checked this when it first reached the controller.
+        if options.isController, options.joiningAddress != nil {
+            try VersionGate.checkEngine(options.engine, active: max(version, preparedVersion))
+        }
         guard preparedVersion < version else { return }
         try await offload { [directory] in try directory.raiseFormat(to: version.directoryFormat) }
         log.info("prepared for cluster version \(version): the directory has format \(version.directoryFormat)")
@@ -95,7 +100,7 @@ extension Node {
     func repeatOnChange(_ step: () async -> Milliseconds?) async {
         let (wakeups, post) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let follower: UInt64 = follow { post.yield() }
-        var timer: Task<Void, Never>?
+        var timer: Task<Void, any Error>?
         defer {
             unfollow(follower)
             timer?.cancel()
@@ -105,7 +110,7 @@ extension Node {
             timer?.cancel()
             guard let delay = await step() else { return }
             // Short delays are retries, which need their whole pause.
-            timer = Alarm.ring(at: delay < 500 ? HostClock.monotonic() + delay : Tick.next(delay)) { post.yield() }
+            timer = runtime.timer(at: delay < 500 ? HostClock.monotonic() + delay : Tick.next(delay)) { post.yield() }
         }
     }
 }

@@ -3,6 +3,7 @@ internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
 internal import FlotillaTelemetry
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import RaftHost
@@ -26,9 +27,12 @@ final class Node<Machine: StateMachine>: Sendable {
     /// Addresses of peers that the membership doesn't name (yet): whom a new member answers.
     private let learned = Mutex<[ReplicaID: String]>([:])
     let calls: PeerCalls
-    let consistencyCalls: ConsistencyCalls
+    let witnesses: any ConsistencyPeers
+    let runtime: any Runtime = SystemRuntime()
+    let files: any TransferFiles
+    let transferSpace: TransferSpace
     let pacer: TransferPacer
-    let exports: ExportDesk
+    let exports: ExportStore
     let space: SpaceGuard
     let metrics: NodeMetrics
     let probe: PeerProbe
@@ -128,15 +132,17 @@ final class Node<Machine: StateMachine>: Sendable {
         access = try AccessControl(options, engine, layout, log: log)
         integrity = try ReplicaIntegrity(engine, layout, alarms: alarms)
         calls = PeerCalls(security: options.outgoing)
-        consistencyCalls = ConsistencyCalls(security: options.outgoing)
+        witnesses = ConsistencyCalls(security: options.outgoing)
         links = PeerLinks(gid: options.gid, ownAddress: options.address, security: options.outgoing, log: log)
         let space = SpaceGuard(directory, engine, id: id, shares: options.diskShares, log: log)
         self.space = space
         let metrics = NodeMetrics()
         self.metrics = metrics
-        let pacer = TransferPacer(limit: options.moveRate) { metrics.waits }
+        let pacer = TransferPacer(limit: options.moveRate, runtime) { metrics.waits }
         self.pacer = pacer
-        let exports = ExportDesk(pacer)
+        files = DiskFiles(directories: directory.staging, engine: engine)
+        transferSpace = TransferSpace(space, runtime)
+        let exports = ExportStore(runtime, files, pacer)
         self.exports = exports
         let staging = directory.staging
         spaceTask = Task {
@@ -210,7 +216,7 @@ final class Node<Machine: StateMachine>: Sendable {
         try await withThrowingDiscardingTaskGroup { group in
             var steps = state.withLock { $0.core.begin(holdings, now: HostClock.monotonic()) }
             var next = inputs.makeAsyncIterator()
-            var alarm: Task<Void, Never>?
+            var alarm: Task<Void, any Error>?
             defer {
                 alarm?.cancel()
                 group.cancelAll()
@@ -229,8 +235,11 @@ final class Node<Machine: StateMachine>: Sendable {
                 if isEnded { throw CancellationError() }
                 if isRunning { return }
                 alarm?.cancel()
-                alarm = Alarm.ring(at: state.withLock { $0.core.wakeAt }) { post.yield(.alarm) }
+                alarm = runtime.timer(at: state.withLock { $0.core.wakeAt }) { post.yield(.alarm) }
                 guard let input = await next.next() else { throw CancellationError() }
+                if case .cluster(_?) = input, let version = controllers?.reportedVersion.value {
+                    try VersionGate.checkEngine(options.engine, active: version)
+                }
                 steps = take(input)
             }
         }
@@ -454,7 +463,7 @@ final class Node<Machine: StateMachine>: Sendable {
             }
             let wakeAt = state.withLock { $0.core.wakeAt }
             if steps.contains(.close) || wakeAt == nil { return }
-            let alarm = Alarm.ring(at: wakeAt) { post.yield(.alarm) }
+            let alarm = runtime.timer(at: wakeAt) { post.yield(.alarm) }
             let input = await next.next() ?? .alarm
             alarm?.cancel()
             steps = take(input)
@@ -530,12 +539,6 @@ final class Node<Machine: StateMachine>: Sendable {
             return state.core.place(of: member.id, known: member.address, heardAt: heardAt)
         }
     }
-
-    /// The other members.
-    var fellows: [Member] { host?.status.membership.members.filter { $0.id != id } ?? [] }
-
-    /// Takes a second if one of them hangs.
-    func probeUnheard() async { await probe.probeUnheard(fellows) { await self.identify(self.address(of: $0)) } }
 
     /// Where a peer has sent from last: newer than what is applied here knows.
     func lastAddress(of peer: ReplicaID) -> String? {

@@ -1,6 +1,8 @@
+internal import Engines
 internal import FlotillaDataModel
 internal import FlotillaSharding
 internal import FlotillaTelemetry
+internal import FlotillaTransfer
 package import Keyspace
 internal import RaftHost
 package import RaftLog
@@ -129,8 +131,7 @@ package final class NodeMetrics: Sendable {
     var waits: TransferPacer.Waits {
         var requests = DurationHistogram()
         for operation in operations { requests += operation.latency.value }
-        return TransferPacer.Waits(
-            requests: requests, syncs: diskSync.value, loads: loads.withLock { $0.map { $0.reads + $0.writes } })
+        return (requests, diskSync.value, loads.withLock { $0.map { $0.reads + $0.writes } }, Crowding.isFelt)
     }
 
     /// Adds what was counted to a node's status.

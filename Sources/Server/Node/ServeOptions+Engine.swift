@@ -2,7 +2,8 @@ package import Engines
 internal import FlotillaSharding
 
 extension ServeOptions {
-    /// Refuses an engine that the cluster's version lacks. Without a response from the controller, the cluster counts as new.
+    /// Refuses an engine that the cluster's version lacks, before any file names it. If the controller does not respond,
+    /// each new replica checks again before it joins.
     package func checkEngine(_ engine: EngineName, controllers: [String]) async throws(EngineError) {
         guard !engine.isBuiltIn else { return }
         let link = ControllerLink(controllers, learned: [], security: outgoing)

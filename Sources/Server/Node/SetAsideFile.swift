@@ -1,9 +1,9 @@
 internal import Engines
 internal import FlotillaDataModel
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import Keyspace
-internal import Logging
 internal import RaftLog
 
 /// Saves the readable rows of a damaged copy as JSON lines, outside the engine, before a repair replaces them.
@@ -21,7 +21,7 @@ struct SetAsideFile: ~Copyable {
     private static let bufferBytes: Int = 1 << 20
 
     private let file: FilePieces
-    private let space: SpaceGuard
+    private let space: TransferSpace
     private let encoder: JSONEncoder = JSONEncoder()
     private var buffer: Data = Data()
 
@@ -35,7 +35,7 @@ struct SetAsideFile: ~Copyable {
         defer { _ = unlinkFile(partial) }
         let snapshot: any ReadSnapshot = try node.engine.snapshot()
         defer { snapshot.close() }
-        var writer: SetAsideFile = try SetAsideFile(partial, space: node.space)
+        var writer: SetAsideFile = try SetAsideFile(partial, space: node.transferSpace)
         for row in scope.restrict(try SnapshotHeader.read(node.layout, in: snapshot).header).stateRows {
             try writer.append(Line(kind: "state", key: Data(row.key), value: Data(row.value)))
         }
@@ -52,19 +52,7 @@ struct SetAsideFile: ~Copyable {
         return path
     }
 
-    /// Before a snapshot that no independent replica has confirmed.
-    static func writeAllShards(of node: Node<some StateMachine>) throws {
-        let snapshot: any ReadSnapshot = try node.engine.snapshot()
-        defer { snapshot.close() }
-        let header: SnapshotHeader = try SnapshotHeader.read(node.layout, in: snapshot).header
-        for scope in header.families.compactMap(CheckScope.init(name:)) {
-            let path: String = try write(scope, foundAt: header.applied.position.index, of: node)
-            node.log.warning(
-                "no independent replica confirms the snapshot that replaces \(scope); the old rows are in \(path)")
-        }
-    }
-
-    private init(_ path: String, space: SpaceGuard) throws {
+    private init(_ path: String, space: TransferSpace) throws {
         try writeFile(path, [])
         file = try FilePieces(writing: path, from: 0)
         self.space = space
@@ -104,7 +92,7 @@ struct SetAsideFile: ~Copyable {
     }
 
     private mutating func flush() throws {
-        guard space.hasRoom else { throw KvError(.noSpace, "the old rows cannot be set aside; free disk space") }
+        guard space.hasSpace else { throw KvError(.noSpace, "the old rows cannot be set aside; free disk space") }
         try buffer.withUnsafeBytes { try file.write($0) }
         buffer.removeAll(keepingCapacity: true)
     }

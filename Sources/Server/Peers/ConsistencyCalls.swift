@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaSharding
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -8,7 +9,7 @@ internal import RaftLog
 internal import Wire
 
 /// Requests to the Consistency service of another member of the group.
-struct ConsistencyCalls: Sendable {
+struct ConsistencyCalls: ConsistencyPeers {
     private typealias Client = Flotilla_V1_Consistency.Client<Connection.Transport>
 
     /// Covers a scan of the whole group. A member that hangs is given up within seconds.

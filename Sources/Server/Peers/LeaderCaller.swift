@@ -1,4 +1,5 @@
 internal import FlotillaClientCore
+internal import FlotillaTransfer
 internal import GRPCCore
 internal import Keyspace
 internal import Wire

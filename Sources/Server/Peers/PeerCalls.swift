@@ -2,14 +2,15 @@ internal import Bytes
 internal import Engines
 internal import FlotillaSharding
 internal import FlotillaTLS
+internal import FlotillaTransfer
 internal import FoundationEssentials
-internal import GRPCCore
-internal import Keyspace
+package import GRPCCore
+package import Keyspace
 internal import RaftLog
 internal import Wire
 
 /// Who answers at an address.
-struct Identified: Sendable {
+struct Identified: MemberCondition {
     var id: ReplicaID
     /// Its cluster; empty while it knows none.
     var clusterID: [UInt8]
@@ -32,7 +33,7 @@ struct Identified: Sendable {
 
 /// The calls that nodes make to each other, beside the Raft stream and the files of exports: questions and answers are
 /// values, and what fails carries a `KvError` if somebody who knows Flotilla has answered.
-struct PeerCalls: Sendable {
+struct PeerCalls: TransferPeers {
     private static let changesTimeout: Duration = .seconds(5)
     /// A source may have to read the whole shard. One that falls silent is given up in seconds.
     private static let sourceTimeout: Duration = .seconds(600)
@@ -48,6 +49,15 @@ struct PeerCalls: Sendable {
             throw KvError(.invalidArgument, "\"\(address)\" is not an address; give HOST:PORT")
         }
         return Flotilla_V1_Peer.Client(wrapping: connections.connection(to: endpoint).client)
+    }
+
+    func isAlive(_ address: String) async -> Bool {
+        if let endpoint = Address(toCall: address) { await liveness.isAlive(endpoint) } else { false }
+    }
+
+    func exportConnection(to address: String, of party: Party) throws -> any ExportConnection {
+        guard let endpoint = Address(toCall: address) else { throw TransferError("\(address) is not an address") }
+        return ExportCalls(connection: Connection(endpoint, security: connections.security), party: party)
     }
 
     /// Asks the node at an address who it is; `nil` if it doesn't answer, or is of another group.
@@ -162,7 +172,7 @@ struct PeerCalls: Sendable {
         let answer = try await peer(at: address).shardChanges(
             request, options: .flotilla(timeout: Self.changesTimeout))
         guard let checksum = ContentHash(answer.checksum) else {
-            throw MoveObstacle(text: "the node at \(address) sent a malformed hash")
+            throw TransferError("the node at \(address) sent a malformed hash")
         }
         return (ShardChanges(answer), checksum)
     }
@@ -181,7 +191,7 @@ struct PeerCalls: Sendable {
         request.to = target.rawValue
         let frozen = try await ask(&source) { [request] in try await $0.freezeShard(request, options: $1) }
         guard let user = ContentHash(frozen.userHash), let session = ContentHash(frozen.sessionHash) else {
-            throw MoveObstacle(text: "group \(source.party.gid) sent a malformed hash")
+            throw TransferError("group \(source.party.gid) sent a malformed hash")
         }
         return FrozenShard(
             hashes: ShardHashes(user: user, session: session), logTime: frozen.logTimeMs,
@@ -249,7 +259,7 @@ struct PeerCalls: Sendable {
             try await peer(at: member.address).stageShard(request, options: .flotilla())
         }
         guard answer.incarnation.array == member.incarnation.bytes else {
-            throw MoveObstacle(text: "another incarnation")
+            throw TransferError("another incarnation")
         }
         return answer.activated
     }
@@ -276,22 +286,7 @@ extension Flotilla_V1_ShardEpoch {
     }
 }
 
-/// Why a step of a move or a transfer couldn't be taken now.
-struct MoveObstacle: Error, CustomStringConvertible {
-    var text: String
-    /// It is this node's disk, whoever is asked.
-    var lacksRoom = false
-    /// Somebody may give it once others have had their turn.
-    var isBusy = false
-    var description: String { text }
-}
-
-/// What a peer or controller has refused; `nil`: nobody who knows Flotilla has answered.
-func refusal(in error: any Error) -> KvError? { error as? KvError ?? KvError(carriedBy: error) }
-
-/// One sentence of a failure, for logs and refusals.
-func reason(of error: any Error) -> String {
-    if let refusal = refusal(in: error) { return refusal.message }
-    if let failure = error as? RPCError { return failure.message.isEmpty ? "\(failure.code)" : failure.message }
-    return "\(error)"
+extension RPCError: PeerError {
+    package var refusal: KvError? { KvError(carriedBy: self) }
+    package var reason: String { message.isEmpty ? "\(code)" : message }
 }

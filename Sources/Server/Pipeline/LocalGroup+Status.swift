@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog

@@ -3,6 +3,7 @@ internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -37,15 +38,17 @@ final class LocalGroup: GroupReplica {
     var knownVersion: ClusterVersion { node.knownVersion }
     var activeVersion: ClusterVersion { (try? node.activeVersion()) ?? knownVersion }
     var controllerVersion: ClusterVersion { reportedVersion.value }
-    var mayThrottle: Bool { source.maySlow }
+    var mayThrottle: Bool { source.waiting.mayThrottle }
 
     func notLeader() -> KvError { node.notLeader() }
     func snapshot() throws(EngineError) -> any ReadSnapshot { try node.engine.snapshot() }
     func send(_ message: WaitMessage, to node: String) { waitLinks.send([.blocking(message)], to: node) }
-    func whenDecided(_ shard: ShardEpoch, _ done: @escaping MoveSource.Waiter) { source.whenDecided(shard, done) }
+    func whenDecided(_ shard: ShardEpoch, _ done: @escaping WaitingRequests.Waiter) {
+        source.waiting.whenDecided(shard, done)
+    }
 
-    func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping MoveSource.Write) -> Bool {
-        source.admits(bytes, to: shard, orLater: later)
+    func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping WaitingRequests.Write) -> Bool {
+        source.waiting.admits(bytes, to: shard, orLater: later)
     }
 
     func runScripts(in lane: ScriptLane, _ body: @escaping @Sendable (any ScriptInterpreter) -> Void) -> Bool {
@@ -53,7 +56,7 @@ final class LocalGroup: GroupReplica {
     }
 
     func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) {
-        (node.obstacle?.sentence, source.owner(of: shard))
+        (node.obstacle?.sentence, source.waiting.owner(of: shard))
     }
 
     func fencing(of shard: ShardID?) -> KvError? {

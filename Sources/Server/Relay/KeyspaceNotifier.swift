@@ -1,5 +1,6 @@
 internal import FlotillaPipeline
 internal import FlotillaRESP
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import Synchronization

@@ -1,6 +1,7 @@
 internal import Engines
 internal import FlotillaPipeline
-internal import FlotillaSharding
+package import FlotillaSharding
+internal import FlotillaTransfer
 internal import Logging
 internal import RaftHost
 internal import RaftLog
@@ -9,11 +10,10 @@ internal import Synchronization
 /// Measures a node's disk for write admission and transfers, and reclaims space when little is left.
 ///
 /// Part of the recovery space is a reserve file, so that other programs cannot take it.
-package final class SpaceGuard: Sendable {
+package final class SpaceGuard: DiskMeter {
     private struct State {
         var gauge: SpaceGauge
         var report: SpaceReport?
-        var backupsResumeAt: Milliseconds = 0
         var hasFailedWrite: Bool = false
     }
 
@@ -24,8 +24,6 @@ package final class SpaceGuard: Sendable {
     private static let fillBytes: UInt64 = 4 << 20
     /// Snapshots and other files can free space without a write, so an idle node compacts too, but less often.
     private static let idleCompactionRounds: Int = 5
-    private static let exportMarginBytes: UInt64 = 24 << 20
-    private static let backupPause: Milliseconds = 30_000
 
     private let directory: NodeDirectory
     private let engine: any StorageEngine
@@ -38,80 +36,25 @@ package final class SpaceGuard: Sendable {
     /// The peers that have sent `Identify` while the ledger lacked their report.
     let callers: (stream: AsyncStream<ReplicaID>, continuation: AsyncStream<ReplicaID>.Continuation) =
         AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(16))
-    /// For transfers.
-    let room: DiskRoom
-    private let shortages: Mutex<Shortages> = Mutex(Shortages())
 
     init(_ directory: NodeDirectory, _ engine: any StorageEngine, id: ReplicaID, shares: Int, log: Logger) {
         (self.directory, self.engine, self.log) = (directory, engine, log)
         let gauge = SpaceGauge(headroomBytes: Int(engine.capabilities.headroomBytes), shares: shares)
-        let lowBytes = UInt64(gauge.floorBytes) - NodeDirectory.reserveBytes
-        self.lowBytes = lowBytes
+        lowBytes = UInt64(gauge.floorBytes) - NodeDirectory.reserveBytes
         state = Mutex(State(gauge: gauge))
         fileSystem = directory.fileSystem?.name ?? ""
         account = SpaceAccount(id: id)
-        room = DiskRoom { Self.room(directory, engine, beside: lowBytes) }
         directory.makeReserve()
     }
 
-    var gauge: SpaceGauge { state.withLock { $0.gauge } }
+    package var gauge: SpaceGauge { state.withLock { $0.gauge } }
     /// The latest measurement.
     var report: SpaceReport? { state.withLock { $0.report } }
     /// This replica has no space for new data.
     var isShort: Bool { gauge.level != .normal }
 
-    // MARK: - Transfers
-
-    var hasRoom: Bool { spareBytes > 0 }
-
-    /// An export's files stop growing before the group would refuse writes.
-    var hasSpaceForExport: Bool { spareBytes > Self.exportMarginBytes }
-
-    /// Rows can take more space in the engine than in their files, so a snapshot that has fitted may not load.
-    func canLoad(_ manifest: FamilyManifest) -> Bool {
-        ChunkFormat.becomesTables(manifest.format) || manifest.fileBytes <= spareBytes
-    }
-
-    /// The bytes that a new transfer may take.
-    var transferBytes: UInt64 { room.promise { ($0, 0) }.result }
-
-    /// Returns `nil` for a backup soon after a stream was ended, while the engine may still hold that space. It blocks.
-    func streamAllowance(isBackup: Bool) -> StreamAllowance? {
-        if isBackup, HostClock.monotonic() < state.withLock({ $0.backupsResumeAt }) { return nil }
-        return StreamAllowance(currentGauge(), yieldsToWrites: isBackup)
-    }
-
-    /// It blocks.
-    func mustEndStream(_ allowance: StreamAllowance) -> Bool {
-        // The latest measurement may be older than the allowance.
-        guard allowance.isExceeded(by: gauge), allowance.isExceeded(by: currentGauge()) else { return false }
-        state.withLock { $0.backupsResumeAt = HostClock.monotonic() + Self.backupPause }
-        return true
-    }
-
-    private var spareBytes: UInt64 { Self.room(directory, engine, beside: lowBytes) ?? .max }
-
-    private static func room(_ directory: NodeDirectory, _ engine: any StorageEngine, beside low: UInt64) -> UInt64? {
-        directory.freeBytes.map { $0 - min($0, low + engine.pendingGrowthBytes) }
-    }
-
-    /// Records that an export of this size was refused.
-    func noteShortage(of what: ExportQuestion, taking bytes: UInt64) {
-        shortages.withLock { $0.note(what, takes: bytes, now: HostClock.monotonic()) }
-    }
-
-    func forgetShortage(of what: ExportQuestion) { shortages.withLock { $0.forget(what) } }
-
-    func lacksSpaceToCatchUp(needsShard: Bool) -> Bool {
-        let left = transferBytes
-        return shortages.withLock { $0.blockReplica(needsShard: needsShard, room: left, now: HostClock.monotonic()) }
-    }
-
-    /// The reason not to request the export now, or `nil` if it may fit.
-    func obstacle(to what: ExportQuestion) -> String? {
-        let left = transferBytes
-        return shortages.withLock { $0.obstacle(to: what, room: left, now: HostClock.monotonic()) }
-    }
+    package var diskFreeBytes: UInt64? { directory.freeBytes }
+    package var spareBytes: UInt64? { diskFreeBytes.map { $0 - min($0, lowBytes + engine.pendingGrowthBytes) } }
 
     // MARK: - Measuring
 
@@ -147,7 +90,7 @@ package final class SpaceGuard: Sendable {
     }
 
     /// Measures without publishing the result.
-    private func currentGauge() -> SpaceGauge {
+    package func currentGauge() -> SpaceGauge {
         var gauge = gauge
         _ = gauge.report(sample(isStalled: gauge.isStalled), applied: 0)
         return gauge

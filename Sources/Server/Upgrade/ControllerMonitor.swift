@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import Logging
 internal import RaftHost

@@ -1,5 +1,6 @@
 internal import FlotillaPlacement
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -15,10 +16,11 @@ extension World {
         guard voters.contains(stalled), voters.count == ManagedHosts.replicas + (options.seed % 2 == 0 ? 1 : 0),
             voters.allSatisfy({ (try? marks($0))?.names.isEmpty == true }), !hasSilentDamage(gid),
             let peer = voters.first(where: { $0 != stalled && nodes[$0].shell?.driver.core.isLeader == false }),
-            let applied = nodes[peer].shell?.driver.core.applied, try comparesReplicas(peer)
+            let applied = nodes[peer].shell?.driver.core.applied, options.plant == nil
         else { return }
         managed.markedGroups.insert(gid)
-        try stage(ReplicaMarks.unverifiedName, ReplicaMarks.unverifiedRow(at: applied), on: peer)
+        try nodes[peer].process?.integrity.markUnverified(at: applied)
+        nodes[peer].stagedAt = now
     }
 
     /// The node's replacement has joined, and at most half of the other voters have verified copies.

@@ -49,6 +49,6 @@ package struct RedisCounts: Sendable, Codable {
     mutating func add(_ other: RedisCounts) { counts.merge(other.counts, uniquingKeysWith: +) }
 
     var summary: String {
-        counts.isEmpty ? "" : "; Redis: " + Event.allCases.map { "\(self[$0]) \($0.rawValue)" }.joined(separator: ", ")
+        Event.allCases.filter { self[$0] > 0 }.map { ", \(self[$0]) \($0.rawValue)" }.joined()
     }
 }

@@ -2,6 +2,7 @@ internal import Engines
 internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -9,7 +10,6 @@ internal import RaftLog
 final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable {
     /// Scripts for which this replica reports another result than the others.
     var divergentScripts: [LogIndex] = []
-    var fence: Fence?
     let space: SpaceAccount
     var gauge: SpaceGauge = SpaceGauge(headroomBytes: 0)
     /// The disk has space for only a few writes until then.
@@ -29,14 +29,18 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
     var knownVersion: ClusterVersion { replica.machine.version }
     var activeVersion: ClusterVersion { knownVersion }
     var controllerVersion: ClusterVersion { knownVersion }
-    var mayThrottle: Bool { node.desks.source.brake.isOn }
+    var mayThrottle: Bool { waiting?.mayThrottle == true }
+    private var waiting: WaitingRequests? { node.process?.moves?.source.waiting }
 
-    func fencing(of shard: ShardID?) -> KvError? { fence?.refusal(of: shard) }
+    func fencing(of shard: ShardID?) -> KvError? {
+        node.fence?.refusal(of: shard) ?? node.process?.integrity.refusal(of: shard).map { isLeader ? $0 : notLeader() }
+    }
+
     func notLeader() -> KvError { node.notLeader }
     func snapshot() throws(EngineError) -> any ReadSnapshot { try replica.engine.snapshot() }
 
     func departure(of shard: ShardID) -> (reason: String?, owner: ShardOwner?) {
-        (nil, node.desks.handOvers.owner(of: shard))
+        (nil, waiting?.owner(of: shard))
     }
 
     func unreadable(_ error: EngineError) -> KvError {
@@ -50,21 +54,21 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
     }
 
     func admits(_ bytes: Int, to shard: ShardID, orLater later: @escaping @Sendable (Bool) -> Void) -> Bool {
-        guard isLeader else { return true }
-        switch node.desks.admit({ later($1) }, of: bytes, to: shard, now: outbox.now) {
-        case .taken: return true
-        case .waits:
-            emit { world, node in
-                if !world.nodes[node].desks.source.brake.slows(shard) { world.report.curbed += 1 }
-                world.setAlarmForBraked(node)
-            }
-        case .busy: later(false)
-        }
+        guard let waiting, !waiting.admits(bytes, to: shard, orLater: later) else { return true }
+        if !waiting.throttle.slows(shard) { emit { world, _ in world.report.curbed += 1 } }
         return false
     }
 
     func whenDecided(_ shard: ShardEpoch, _ done: @escaping @Sendable (MoveFate) -> Void) {
-        emit { world, node in world.whenDecided(shard, on: node) { done($1) } }
+        nonisolated(unsafe) var isDecided = false
+        waiting?.whenDecided(shard) {
+            isDecided = true
+            done($0)
+        }
+        guard !isDecided, let row = node.map?[shard.shard], row.epoch >= shard.epoch, row.gid != node.group,
+            row.gid != .none
+        else { return }
+        emit { world, _ in try world.violate("a request waits for \(shard), which group \(row.gid) owns") }
     }
 
     func submit(_ entries: [[UInt8]], for writes: [Request], reads: [Request], to pipeline: RequestPipeline) {
@@ -89,9 +93,12 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
                     do throws(EngineError) { try pipeline.read(request, reader) } catch {
                         pipeline.reroute(request, after: unreadable(error))
                     }
+                    let key: [UInt8]? = if case .execute(let batch) = request.operation { batch.first.key } else { nil }
                     for (asked, response) in readResponses ?? [] {
                         // The checks may read a damaged row that the request did not.
-                        do { try world.respond(response, to: asked, readFrom: reader) } catch let error as EngineError {
+                        do { try world.respond(response, to: asked, read: key, in: reader) } catch let error
+                            as EngineError
+                        {
                             try world.noticeDamage(index, error)
                         }
                     }
@@ -126,7 +133,8 @@ final class SimulatedGroupHost: SimulatedHost, GroupReplica, @unchecked Sendable
             emit { world, node in
                 // The Redis and lock models must observe an entry before its result.
                 let isEarly = !isUrgent && !world.options.usesRedis
-                world.wait(isEarly ? .clientWrite(then) : .proposal(then), .propose(entry), on: node, isClient: !isUrgent)
+                world.wait(
+                    isEarly ? .clientWrite(then) : .proposal(then), .propose(entry), on: node, isClient: !isUrgent)
             }
         }
     }

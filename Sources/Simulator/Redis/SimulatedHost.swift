@@ -8,9 +8,10 @@ internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
 
-/// The outputs of request pipelines. They run inside a `World` method, so the world performs their outputs afterwards.
+/// The outputs of pipelines and tasks. They run inside a `World` method, so the world performs their outputs afterwards.
 final class Outbox {
     var now: UInt64 = 0
+    var isCalm: Bool = false
     var effects: [(node: Int, life: UInt64, perform: (inout World) throws -> Void)] = []
 }
 

@@ -208,7 +208,7 @@ package class ReplicaShell {
             return view
         }
         batch.didReachCheckpoint = { [self] index in
-            if let snapshot = try? engine.snapshot() { checkpoints.add(snapshot, at: index, now: 0) }
+            if let snapshot = try? engine.snapshot() { checkpoints.add(snapshot, at: index, now: nextTick) }
         }
         var written = Written()
         let requests = writing
@@ -252,17 +252,10 @@ package class ReplicaShell {
     package final func snapshot() throws(EngineError) -> (
         header: SnapshotHeader, contents: [[(key: [UInt8], value: [UInt8])]]
     ) {
-        try snapshot(of: nil, in: engine.snapshot())
-    }
-
-    /// - Parameter scope: `nil` for the whole group.
-    final func snapshot(of scope: CheckScope?, in view: any ReadView) throws(EngineError) -> (
-        header: SnapshotHeader, contents: [[(key: [UInt8], value: [UInt8])]]
-    ) {
-        let (whole, families) = try SnapshotHeader.read(layout, in: view)
-        let header: SnapshotHeader = scope?.restrict(whole) ?? whole
+        let view = try engine.snapshot()
+        let (header, families) = try SnapshotHeader.read(layout, in: view)
         var contents: [[(key: [UInt8], value: [UInt8])]] = []
-        for (name, family) in zip(whole.families, families) where header.families.contains(name) {
+        for family in families {
             var rows: [(key: [UInt8], value: [UInt8])] = []
             try view.scan(family) { key, value in
                 rows.append((Array(key), Array(value)))

@@ -78,17 +78,6 @@ extension World {
         var body: Body
     }
 
-    struct SnapshotParcel {
-        var from: Int
-        var fromLife: UInt64
-        var to: Int
-        /// Of the group, which may be founded anew meanwhile.
-        var identity: [UInt8]
-        var header: SnapshotHeader
-        var contents: [[(key: [UInt8], value: [UInt8])]]
-        var isUnverified: Bool
-    }
-
     /// When something that is sent now arrives: `nil` if it is lost; a second time if it is repeated, perhaps very late.
     mutating func arrivals(from: Place, to: Place, bytes: Int = 96) -> (first: UInt64?, again: UInt64?) {
         let link = Network.Link(from: from, to: to)

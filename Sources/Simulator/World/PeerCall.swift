@@ -1,9 +1,9 @@
-internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
-/// What nodes ask each other beside Raft's messages, as `PeerCalls`, `ExportFetch` and `ControllerLink` do.
+/// A request between nodes, other than a Raft message.
 enum PeerQuestion {
     /// Who a founder of this group is.
     case identify(GroupID, from: ReplicaID)
@@ -13,55 +13,19 @@ enum PeerQuestion {
     case command([UInt8])
     /// The address of the group's leader.
     case whoLeads
-    /// Of the source of a move.
-    case source(SourceQuestion, Party, from: ClusterVersion)
-    /// Of a member of the own group, in this life.
-    case stage(StageOrder, life: Incarnation)
-    case openExport(ShardEpoch, Party, isWhole: Bool)
-    /// Of the source: a shard is served there now, by the node at this address.
-    case handOver(ShardEpoch, Party, to: GroupID, leader: String)
-    /// What has changed in a shard that is on the move.
-    case changes(ShardEpoch, Party, after: LogIndex, row: [UInt8])
-    /// Rows of an export from this one on.
-    case readExport(UInt64, from: Int)
-    case closeExport(UInt64)
-    case consistency(ConsistencyRequest, life: Incarnation)
-    /// A snapshot of the group for the member of this life.
-    case snapshot(for: Incarnation)
+    case call(RemoteCall)
     case prepareVersion(ClusterVersion)
 }
 
 enum PeerAnswer {
     case identified(NodeCore.Identified)
     case map(ShardMap)
-    case done
     case versionPrepared(Incarnation)
     case leader(String?)
-    case prepared(PreparedShard)
-    case frozen(FrozenShard)
-    case changes(ShardChanges, checksum: ContentHash)
-    case staged(isActivated: Bool)
-    case export(ExportOffer)
-    /// Rows of an export; none: that was all.
-    case rows([FamilyRow])
-    case snapshot(SnapshotHeader, [[FamilyRow]], isUnverified: Bool)
-    case checkpoint(LogIndex)
-    case digest(ReplicaDigest)
+    case value(any Sendable)
 }
 
-typealias FamilyRow = (key: [UInt8], value: [UInt8])
-
-/// An export that lies ready, and what its receiver needs to know of it.
-struct ExportOffer {
-    var id: UInt64
-    /// Of all rows; `nil`: the shard has no family.
-    var contentHash: String?
-    var count = 0
-    /// What the source had applied.
-    var through: LogIndex = 0
-}
-
-struct PeerFailure: Error {
+struct PeerFailure: PeerError {
     /// Somebody who knows Flotilla has answered.
     var refusal: KvError?
     var reason: String

@@ -24,14 +24,11 @@ extension World {
                 .filter { $0.count > knobs.driver.core.inflightMessagesMax }.min { $0.peer < $1.peer }
             if let worst { try violate("\(name) has \(worst.count) appends to n\(worst.peer) in flight") }
         }
-        if nodes[node].desks.files.values.count(where: { !$0.isKept }) > ExportTable.shardsMax {
-            try violate("\(name) has \(nodes[node].desks.files.count) exports open")
-        }
-        // One fetch of a shard under an epoch at a time. Whoever has stood still may hear orders of several that are over, and finds
-        // that out from their source.
-        if nodes[node].desks.incoming.count > 1 {
-            let fetched = nodes[node].desks.incoming.values.filter({ $0.keptFor == nil }).map(\.call.order.shard)
-            if Set(fetched).count < fetched.count { try violate("\(name) fetches a shard twice under one epoch") }
+        if let open = nodes[node].process?.storage.open, open.count > ExportTable.shardsMax,
+            case let count = open.keys.count(where: { $0.hasPrefix("out-") }),
+            count > ExportTable.shardsMax + ExportTable.openMax
+        {
+            try violate("\(name) has \(count) exports open")
         }
     }
 
@@ -46,6 +43,8 @@ extension World {
             try violate("\(name) has \(shell.driver.core.logBytesInMemory) bytes of its log in memory")
         }
         if let waiting = nodes[node].waiters.keys.min() { try violate("\(name) never answers request \(waiting)") }
-        if !nodes[node].desks.incoming.isEmpty { try violate("\(name) never ends a fetch") }
+        if nodes[node].process?.storage.open.keys.contains(where: { $0.hasPrefix("in") }) == true {
+            try violate("\(name) never ends a fetch")
+        }
     }
 }

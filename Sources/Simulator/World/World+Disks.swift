@@ -1,6 +1,7 @@
 internal import Bytes
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -54,6 +55,7 @@ extension World {
         else { try violate("\(nodes[node].name) can't go on with what is committed: \(error)") }
         note(node, "\(error)")
         groups[nodes[node].group].ailing?.isNoticed = true
+        nodes[node].process?.integrity.suspect()
         // As `ReplicaHost.noteDamage` does: a replica that is whole is to lead.
         if nodes[node].shell?.driver.core.isLeader == true { post(.handOver, to: node) }
     }

@@ -57,10 +57,6 @@ extension World {
     private static let anotherCluster = KvError(
         .unavailable, "this node belongs to another cluster; check the endpoints")
 
-    /// Receives whether the write was admitted.
-    typealias ThrottledWrite = @Sendable (inout World, Bool) -> Void
-    typealias FateWaiter = @Sendable (inout World, MoveFate) -> Void
-
     enum Ask {
         case read, followerRead
         case confirmResults(after: LogIndex)
@@ -139,57 +135,6 @@ extension World {
         case .controller(.map(let map)): reply(.map(map), to: request)
         case .controller(.refused(let refusal)): refuse(request, Self.error(refusal))
         case .bytes, .group: return
-        }
-    }
-
-    // MARK: - Shards that are on their way to other groups
-
-    /// Those whose turn it is to write into a shard that is copied.
-    mutating func giveTurns(_ node: Int, alarm: Milliseconds? = nil) {
-        let turn = nodes[node].desks.giveTurns(now: now, alarm: alarm)
-        for resume in turn.taken { resume(&self, true) }
-        for resume in turn.late { resume(&self, false) }
-        setAlarmForBraked(node)
-    }
-
-    mutating func setAlarmForBraked(_ node: Int) {
-        let brake = nodes[node].desks.source.brake
-        guard let next = nodes[node].desks.braked.nextAlarm(brake, now: now) else { return }
-        after(next - now, on: node) { $0.giveTurns(node, alarm: next) }
-    }
-
-    mutating func whenDecided(_ shard: ShardEpoch, on node: Int, _ waiter: @escaping FateWaiter) {
-        let alarm = nodes[node].desks.handOvers.wakeAt
-        if let fate = nodes[node].desks.handOvers.asked(for: shard, waiter, now: now) {
-            return waiter(&self, fate)
-        }
-        note(node, "queues requests for \(shard)")
-        if let row = nodes[node].map?[shard.shard], row.epoch >= shard.epoch,
-            row.gid != nodes[node].group, row.gid != .none
-        {
-            after(0, on: node) { try $0.violate("a request waits for \(shard), which group \(row.gid) owns") }
-        }
-        guard alarm == nil else { return }
-        after(HandOvers<FateWaiter>.patience, on: node) { $0.tellLateWaiters(node) }
-    }
-
-    private mutating func tellLateWaiters(_ node: Int) {
-        for waiter in nodes[node].desks.handOvers.time(now) {
-            waiter(&self, .open)
-        }
-        guard let next = nodes[node].desks.handOvers.wakeAt else { return }
-        after(next - now, on: node) { $0.tellLateWaiters(node) }
-    }
-
-    mutating func handedOver(_ shard: ShardEpoch, _ fate: MoveFate, _ node: Int) {
-        for waiter in nodes[node].desks.handOvers.heard(fate, of: shard) {
-            waiter(&self, fate)
-        }
-    }
-
-    mutating func handedOver(_ map: ShardMap, _ node: Int) {
-        for (waiters, fate) in nodes[node].desks.handOvers.heard(map, in: nodes[node].group) {
-            for waiter in waiters { waiter(&self, fate) }
         }
     }
 

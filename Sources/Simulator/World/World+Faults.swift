@@ -28,7 +28,8 @@ extension World {
             if other != node { sever(node, other, bothWays: chance(50)) }
             note(node, "cut towards \(nodes[other].name)")
         case 7:
-            let client = clients[Int.random(in: options.usesRedis ? clients.indices : 0..<knobs.clients, using: &random)]
+            let client = clients[
+                Int.random(in: options.usesRedis ? clients.indices : 0..<knobs.clients, using: &random)]
             // Requests arrive, and answers don't; or neither.
             network.cut.insert(Network.Link(from: node, to: client.place))
             if chance(30) { network.cut.insert(Network.Link(from: client.place, to: node)) }
@@ -130,7 +131,7 @@ extension World {
     /// Whoever is at one end of a move is struck in the middle of it, if anybody is.
     private mutating func crashAtMove() throws {
         let ends = nodes.indices.filter {
-            !nodes[$0].desks.target.fetching.isEmpty || !nodes[$0].desks.files.values.allSatisfy(\.isKept)
+            nodes[$0].process?.storage.open.keys.contains { !$0.hasPrefix("kept-") } == true
         }
         guard let node = ends.randomElement(using: &random) else { return }
         note(node, "is struck in the middle of a move")

@@ -27,7 +27,7 @@ extension World {
             try nodes[node].engine.write(batch, durability: .synced)
         }
         nodes[node].mayBeFenced = fence != nil
-        nodes[node].frontEnd?.group?.fence = fence
+        nodes[node].fence = fence
         if fence?.replacement == .givenUp {
             try violate("\(nodes[node].name) is fenced, but its data was not given up")
         }

@@ -37,23 +37,29 @@ extension World {
         default: return false
         }
         let row = try reader.family(shard).flatMap { try view.get($0, key: KeyRows.userKey(key)) }
-        try respond(KvResponse(id: 0, .value(row.map { KeyRecord(row: $0).value })), to: request, readFrom: reader)
+        try respond(KvResponse(id: 0, .value(row.map { KeyRecord(row: $0).value })), to: request, read: key, in: reader)
         return true
     }
 
-    mutating func respond(_ response: KvResponse, to request: Request, readFrom reader: GroupReader) throws {
+    /// - Parameter key: the read's first key, if it has one.
+    mutating func respond(_ response: KvResponse, to request: Request, read key: [UInt8]?, in reader: GroupReader)
+        throws
+    {
         var result = response.result
-        if let shard = shard(of: request), case .keys(let decoded) = request.body {
-            switch (decoded.operation, result) {
-            case (.get(let key), .value): try checkRead(key, reader, request.to)
-            case (.transact(let transaction, _), .transacted(var outcome)):
-                try checkRead(transaction.steps[0].key, reader, request.to)
-                // The checker needs the time also for keys without a TTL.
-                outcome.time = try reader.time(of: shard)
-                try checkExpiry(of: transaction, outcome, in: shard, request.to)
-                result = .transacted(outcome)
-            default: break
+        switch (key, result) {
+        case (let key?, .value): try checkRead(key, reader, request.to)
+        case (let key?, .transacted(var outcome)):
+            try checkRead(key, reader, request.to)
+            let shard = Slot.shard(of: key, shardCount: knobs.shardCount)
+            // The checker needs the time also if no key in the result has a TTL.
+            if outcome.time == 0 { outcome.time = try reader.time(of: shard) }
+            result = .transacted(outcome)
+            if request.from < 0, case .keys(let decoded) = request.body,
+                case .transact(let steps, _) = decoded.operation
+            {
+                try checkExpiry(of: steps, outcome, in: shard, request.to)
             }
+        default: break
         }
         reply(.keys(KvResponse(id: 0, result)), to: request)
     }

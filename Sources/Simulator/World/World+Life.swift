@@ -150,11 +150,8 @@ extension World {
         if group.isController {
             nodes[node].controller = ControllerCore(shardCount: knobs.shardCount)
             queue.schedule(.step(node: node, life: life), at: now + delay(knobs.stepInterval))
-        } else {
-            nodes[node].driver = newDriver(node, shell)
-            monitorConsistency(on: node)
-            try pump(node)
         }
+        try startProcess(node, shell)
     }
 
     /// The core hears of snapshots that are on the disk, and of members.

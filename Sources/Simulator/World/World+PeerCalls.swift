@@ -59,6 +59,17 @@ extension World {
         }
     }
 
+    mutating func askController(
+        _ question: PeerQuestion, by node: Int, within timeout: UInt64, then: @escaping PeerContinuation
+    ) throws {
+        try askLeader(question, of: controllerAddresses, first: nodes[node].controllerLeader, by: node, within: timeout)
+        {
+            world, result, address in
+            world.nodes[node].controllerLeader = if case .success = result { address } else { nil }
+            try then(&world, result)
+        }
+    }
+
     /// The address of a group's leader, by the word of the first node that knows it.
     mutating func askWhoLeads(
         _ addresses: [String], by node: Int, then: @escaping (inout World, String?) throws -> Void
@@ -157,12 +168,10 @@ extension World {
 
     /// What an answer takes on the wire, about.
     private static func bytes(of result: PeerResult) -> Int {
-        func bytes(_ rows: [FamilyRow]) -> Int { rows.reduce(0) { $0 + $1.key.count + $1.value.count + 8 } }
         switch result {
-        case .success(.rows(let rows)): return 96 + bytes(rows)
-        case .success(.changes(let page, _)):
+        case .success(.value(let bytes as [UInt8])): return 96 + bytes.count
+        case .success(.value(let page as ShardChanges)):
             return page.rows.reduce(96) { $0 + $1.key.count + ($1.value?.count ?? 0) + 8 }
-        case .success(.snapshot(_, let contents, _)): return contents.reduce(300) { $0 + bytes($1) }
         case .success, .failure: return 96
         }
     }
@@ -173,18 +182,8 @@ extension World {
         case .map(let number): "for a map above \(number.map { "\($0)" } ?? "none")"
         case .command: "to change the map"
         case .whoLeads: "who leads"
-        case .source(.prepare(let shard, for: let gid, _), _, _): "to prepare \(shard) for group \(gid)"
-        case .changes(let shard, _, let index, _): "what has changed in \(shard) after \(index)"
-        case .source(.freeze(let shard, for: let gid, _), _, _): "to freeze \(shard) for group \(gid)"
-        case .source(.collect(let shard, _), _, _): "to collect \(shard)"
-        case .handOver(let shard, _, let gid, _): "to let \(shard) go to group \(gid)"
-        case .stage(let order, _): "to stage \(order.shard)"
-        case .openExport(let shard, _, _): "for an export of \(shard)"
-        case .readExport(_, let row): "for rows from \(row)"
         case .prepareVersion(let version): "to prepare for version \(version)"
-        case .consistency(let request, _): "for \(request)"
-        case .closeExport: "to close an export"
-        case .snapshot: "for a snapshot"
+        case .call(let call): call.name
         }
     }
 }

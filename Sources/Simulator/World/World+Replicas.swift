@@ -37,7 +37,7 @@ extension World {
             try refuse(refusal.token, isBusy: refusal.isBusy, node)
         }
         try followMembers(node, shell)
-        try followReplica(node, shell)
+        followReplica(node, shell)
     }
 
     private mutating func carryOut(_ effects: ReplicaDriver.Effects, _ shell: ReplicaShell, _ node: Int) throws {
@@ -62,7 +62,7 @@ extension World {
         for token in effects.failedReads { try refuse(token, isBusy: false, node) }
         for token in effects.unknownProposals { try outcomeUnknown(token, node) }
         for needed in effects.neededEntries { try readEntries(node, needed.peer, needed.from, needed.through) }
-        for member in effects.neededSnapshots { try sendSnapshot(node, to: member) }
+        for member in effects.neededSnapshots { sendSnapshot(node, to: member) }
         for family in effects.discardedFamilies { try shell.engine.dropFamily(family) }
     }
 
@@ -95,7 +95,9 @@ extension World {
         // process ends in between.
         if !isCalm, Int.random(in: 0..<300, using: &random) == 0 {
             for answer in try shell.answerAndLose().answers {
-                if nodes[node].waiters[answer.token]?.isClient == true { try answered(answer.token, answer.reply, node) }
+                if nodes[node].waiters[answer.token]?.isClient == true {
+                    try answered(answer.token, answer.reply, node)
+                }
             }
             note(node, "answers, and won't write it")
             return queue.schedule(
@@ -147,69 +149,5 @@ extension World {
             input = .entriesUnreadable(to: peer)
         }
         queue.schedule(.input(node: node, life: nodes[node].life, input), at: now + delay(network.diskDelayMax))
-    }
-
-    // MARK: - Snapshots
-
-    /// The group as it is on this replica's disk.
-    func snapshot(of shell: ReplicaShell) throws(EngineError) -> (header: SnapshotHeader, contents: [[FamilyRow]]) {
-        let made = try shell.snapshot()
-        guard options.plant == .snapshotWithoutStaged else { return made }
-        let view = try shell.engine.snapshot()
-        defer { view.close() }
-        // What the log has made is in it, and what was staged beside the log is not.
-        let staged = try GroupReader(shell.layout, in: view).decisions().map { ShardRecord.family($0.shard.shard) }
-        return (
-            made.header,
-            zip(made.header.families, made.contents).map { name, rows in staged.contains(name) ? [] : rows }
-        )
-    }
-
-    private mutating func sendSnapshot(_ node: Int, to member: Member) throws {
-        try verifiedSnapshot(for: member.id, on: node) { try $0.send($1, from: node, to: member) }
-    }
-
-    private mutating func send(_ export: PeerResult, from node: Int, to member: Member) throws {
-        guard let shell = nodes[node].shell else { return }
-        guard case .success(.snapshot(let header, let contents, let isUnverified)) = export else {
-            // Nothing is sent, and it is tried again after a while.
-            return queue.schedule(
-                .input(node: node, life: nodes[node].life, .snapshotEnded(to: member.id, nil)),
-                at: now + delay(network.diskDelayMax))
-        }
-        note(node, "snapshot at \(header.applied.position) to n\(member.id)")
-        shell.driver.snapshotStarted(to: member.id, index: header.applied.position.index)
-        let arrival = now + UInt64.random(in: 5...(isCalm ? 200 : 1_500), using: &random)
-        let members = groups[nodes[node].group].nodes
-        guard let target = Int(exactly: member.id.rawValue), members.indices.contains(target),
-            !network.cut.contains(Network.Link(from: node, to: members[target])), isCalm || !chance(20)
-        else {
-            return queue.schedule(
-                .input(node: node, life: nodes[node].life, .snapshotEnded(to: member.id, nil)), at: arrival)
-        }
-        queue.schedule(
-            .snapshotArrives(
-                SnapshotParcel(
-                    from: node, fromLife: nodes[node].life, to: members[target],
-                    identity: groups[nodes[node].group].identity, header: header, contents: contents,
-                    isUnverified: isUnverified)),
-            at: arrival)
-    }
-
-    mutating func snapshotArrives(_ parcel: SnapshotParcel) throws {
-        guard parcel.identity == groups[nodes[parcel.to].group].identity else { return }
-        let position = parcel.header.applied.position
-        let isFull = nodes[parcel.to].fullUntil > now
-        if isFull { note(parcel.to, "no disk space for a snapshot") }
-        let version: ClusterVersion = try ClusterVersion(of: parcel.header)
-        let isAccepted: Bool = nodes[parcel.to].shell != nil && !isFull && prepare(version, on: parcel.to)
-        if isAccepted {
-            note(parcel.to, "loaded snapshot at \(position)")
-            report.snapshots += 1
-            try install(parcel.header, parcel.contents, isUnverified: parcel.isUnverified, on: parcel.to)
-        }
-        guard nodes[parcel.from].shell != nil, nodes[parcel.from].life == parcel.fromLife else { return }
-        let delivered = isAccepted ? position.index : nil
-        post(.snapshotEnded(to: nodes[parcel.to].id, delivered), to: parcel.from)
     }
 }

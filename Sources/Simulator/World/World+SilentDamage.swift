@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -15,14 +16,41 @@ struct SilentDamage {
     var recipients: Set<Int> = []
     /// Nodes that have had a detectable bit flip.
     var flipped: Set<Int> = []
-    /// When a check last found no majority.
-    var disputedAt: UInt64?
+    /// When the operator last chose a copy.
+    var trustedAt: UInt64 = 0
 
     func affects(_ node: Int) -> Bool { node == victim || recipients.contains(node) }
 }
 
 /// The fault, and the invariants of "one damaged replica never costs data". `checkConvergence` checks the repair.
 extension World {
+    func marks(_ node: Int) throws -> ReplicaMarks {
+        guard let layout = nodes[node].layout else { return ReplicaMarks(staged: [:]) }
+        let view = try nodes[node].disk.observed()
+        defer { view.close() }
+        return try ReplicaMarks(layout, in: view)
+    }
+
+    func hasDispute(_ node: Int) -> Bool { nodes[node].process?.integrity.hasDispute == true }
+
+    /// Injects damage, and checks a process's findings and repairs, for as long as it runs.
+    mutating func observeConsistency(on node: Int, repairs: UInt64 = 0, wasPaused: Bool = false) {
+        after(Self.consistencyInterval, on: node) { world in
+            guard !world.isEnding, let counts = world.nodes[node].process?.integrity.counts else { return }
+            let new = Int(counts.repairs - repairs)
+            if wasPaused { world.report.snapshotRepairs += new } else { world.report.repairs += new }
+            let isPaused = world.nodes[node].shell?.driver.waitsFor == SnapshotRepair.waitName
+            world.observeConsistency(on: node, repairs: counts.repairs, wasPaused: isPaused)
+            guard try world.activeVersion(node).supports(.consistencyChecks) else { return }
+            try world.injectSilentDamage(on: node)
+            try world.injectUnreadableRows(on: node)
+            let marks = try world.marks(node)
+            try world.checkContainment(on: node, marks)
+            for scope in marks.quarantined.keys.sorted() { try world.checkQuarantine(of: scope, on: node) }
+            world.resolveDispute(on: node)
+        }
+    }
+
     /// Once in a run, in a group that keeps its other disks. Leaders and migrating shards are hit more often.
     mutating func injectSilentDamage(on node: Int) throws {
         // The group loses no host afterwards, so most runs with managed hosts go without.
@@ -52,35 +80,44 @@ extension World {
     func undamagedHashes(_ shard: ShardID, _ reader: GroupReader, in view: any ReadView) throws -> ShardHashes {
         var hashes: ShardHashes = try reader.hashes(shard)
         if let family = try reader.family(shard), try view.get(family, key: SilentDamage.key) != nil {
-            hashes.remove(Self.hashes(of: [(SilentDamage.key, [])]))
+            var damage = ShardHashes()
+            SilentDamage.key.withUnsafeBytes { ShardRows.add(key: $0, value: .init(start: nil, count: 0), to: &damage) }
+            hashes.remove(damage)
         }
         return hashes
     }
 
-    /// Returns the rows to install.
-    ///
     /// If every other member needs a snapshot before any comparison succeeds, no second copy of the current state exists, and
     /// nothing can detect the damage. The fault is then withdrawn, and the report counts the run.
-    mutating func trackDamage(in contents: [[FamilyRow]], arrivingAt node: Int) throws -> [[FamilyRow]] {
-        guard contents.joined().contains(where: { $0.key == SilentDamage.key }) else { return contents }
+    mutating func trackDamage(in families: [FamilyID], arrivingAt node: Int) throws {
+        let view = try nodes[node].disk.observed()
+        let isDamaged = try families.contains { try view.get($0, key: SilentDamage.key) != nil }
+        view.close()
+        guard isDamaged else { return }
         silentDamage.recipients.insert(node)
         let members: [Int] = groups[nodes[node].group].nodes.filter { nodes[$0].layout != nil && !isRetired($0) }
-        guard members.allSatisfy(silentDamage.affects) else { return contents }
+        guard members.allSatisfy(silentDamage.affects) else { return }
         note(node, "the last independent copy is replaced; the silent damage is withdrawn")
         report.undetectable = 1
         for member in members {
             var batch: WriteBatch = WriteBatch()
             for family in try nodes[member].engine.families() { batch.delete(family, key: SilentDamage.key) }
             try nodes[member].engine.write(batch, durability: .synced)
-            nodes[member].desks.consistency.bases = [:]
+            // A migration's cached hash includes the row.
+            let witness = nodes[member].process?.moves?.source.comparer.witness
+            let moving = maps.last?.moves.map { ShardEpoch(shard: $0.shard, epoch: $0.move.epoch) } ?? []
+            if moving.contains(where: { witness?.hasScanned($0) == true }) { try crash(member, powerFails: false) }
         }
-        return contents.map { $0.filter { $0.key != SilentDamage.key } }
     }
 
     /// The operator resolves a dispute in favour of an undamaged replica.
-    func operatorTrusts(_ node: Int) -> Bool {
-        hasSilentDamage(nodes[node].group) && !silentDamage.affects(node)
-            && silentDamage.disputedAt.map { now < $0 + 1_000 } ?? false
+    private mutating func resolveDispute(on node: Int) {
+        guard hasSilentDamage(nodes[node].group), !silentDamage.affects(node), now > silentDamage.trustedAt + 500,
+            groups[nodes[node].group].nodes.contains(where: hasDispute), let process = nodes[node].process
+        else { return }
+        silentDamage.trustedAt = now
+        note(node, "is trusted by the operator")
+        process.scheduler.spawn { _ = try await process.moves?.source.comparer.check(trustsOwnCopy: true) }
     }
 
     /// Damage reaches no other group, and no replica that counts towards a majority.
@@ -97,13 +134,11 @@ extension World {
     }
 
     /// Healthy replicas never differ.
-    mutating func checkMismatch(_ mismatch: DigestTally.Mismatch, foundBy node: Int) throws {
-        note(node, "finds that \(mismatch.scope) differs; outvoted: \(mismatch.outvoted)")
-        if hasSilentDamage(nodes[node].group) {
-            if mismatch.outvoted.isEmpty { silentDamage.disputedAt = now }
-        } else if silentDamage.flipped.isDisjoint(with: groups[nodes[node].group].nodes) {
-            try violate("\(nodes[node].name) finds that \(mismatch.scope) differs, though no disk is damaged")
-        }
+    func checkMismatches(foundBy node: Int) throws {
+        guard nodes[node].process?.integrity.counts.mismatches ?? 0 > 0 else { return }
+        let group = groups[nodes[node].group]
+        guard !hasSilentDamage(group.gid), silentDamage.flipped.isDisjoint(with: group.nodes) else { return }
+        try violate("\(nodes[node].name) finds that replicas differ, though no disk is damaged")
     }
 
     /// A healthy copy is never replaced.

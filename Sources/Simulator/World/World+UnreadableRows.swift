@@ -31,23 +31,4 @@ extension World {
         silentDamage.flipped.insert(node)
         groups[nodes[node].group].ailing = WorldGroup.Ailing(node: node, repairsItself: true)
     }
-
-    /// As `ShardRepairer` does.
-    mutating func repairBySnapshot(_ marks: ReplicaMarks, _ shell: ReplicaShell, on node: Int) throws {
-        let repair = SnapshotRepair(marks, snapshotsInstalled: shell.driver.snapshotsInstalled)
-        for (scope, _) in repair.quarantined { try checkQuarantine(of: scope, on: node) }
-        let core = shell.driver.core
-        let donors = SnapshotRepair.donors(for: core.id, in: core.membership, leader: core.leader)
-        guard let donor = chance(70) ? donors.first : donors.randomElement(using: &random) else { return }
-        note(node, "starts a repair with a snapshot from n\(donor.id)")
-        nodes[node].desks.consistency.isRepairing = true
-        try fetchSnapshot(from: donor.address, core.term, on: node) { world, _ in
-            world.after(100, on: node) { world in
-                world.nodes[node].desks.consistency.isRepairing = false
-                guard repair.isComplete(snapshotsInstalled: shell.driver.snapshotsInstalled) else { return }
-                try world.discardStaged(repair.quarantined.map { ReplicaMarks.quarantineName($0.key) }, on: node)
-                world.report.snapshotRepairs += 1
-            }
-        }
-    }
 }

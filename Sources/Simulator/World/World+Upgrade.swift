@@ -91,21 +91,6 @@ extension World {
         }
     }
 
-    /// The source's refusal of a migration request from a group at an older version.
-    func versionRefusal(of request: SourceQuestion, from target: ClusterVersion, on node: Int) throws -> KvError? {
-        guard options.upgrades, let replica = nodes[node].shell as? SimulatedReplica<GroupMachine> else { return nil }
-        switch request {
-        case .collect: return nil
-        case .prepare(let shard, let gid, _), .freeze(let shard, let gid, _):
-            let source: ClusterVersion = try activeVersion(node)
-            do throws(KvError) {
-                try VersionGate.checkMigration(
-                    of: replica.machine.shards[shard.shard], source: source, to: gid, target: target)
-                return nil
-            } catch { return error }
-        }
-    }
-
     // MARK: - Observation
 
     func activeVersion(_ node: Int) throws -> ClusterVersion {

@@ -69,13 +69,10 @@ public struct World {
         case input(node: Int, life: UInt64, ReplicaShell.Input)
         case written(node: Int, life: UInt64)
         case completed(node: Int, life: UInt64)
-        case snapshotArrives(SnapshotParcel)
         case restart(node: Int)
         case request(Request)
         case answer(Answer)
         case step(node: Int, life: UInt64)
-        case alarm(node: Int, life: UInt64)
-        case moveAnswer(node: Int, life: UInt64, MoveAnswer, to: UInt64)
         case peerQuestion(call: UInt64, to: Int, life: UInt64, PeerQuestion)
         case peerAnswer(call: UInt64, PeerResult)
         case liveness(call: UInt64)
@@ -99,6 +96,8 @@ public struct World {
         case leadersAreDue
         case end
     }
+
+    typealias Continuation<Value> = (inout World, Value) throws -> Void
 
     /// Raised by a check.
     struct Violation: Error { var sentence: String }
@@ -185,7 +184,11 @@ public struct World {
         } catch {
             world.report.violation = "unexpected error: \(error)"
         }
-        for node in world.nodes { node.disk.remove() }
+        for node in world.nodes {
+            node.forget()
+            node.disk.remove()
+        }
+        world.outbox.effects = []
         world.report.virtualTime = world.now
         world.report.runsWithMoves = min(1, world.report.moves)
         return world.report
@@ -193,6 +196,9 @@ public struct World {
 
     /// Nothing goes wrong: not any more, or not in this run.
     var isCalm: Bool { isHealed || options.scenario != nil }
+
+    /// Nothing is proposed in the last second, so that replicas can be compared.
+    var isEnding: Bool { now + 1_000 >= options.faultyTime + options.healingTime }
 
     func violate(_ sentence: String) throws -> Never { throw Violation(sentence: sentence) }
 
@@ -249,7 +255,7 @@ public struct World {
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)
         while let (time, event) = queue.next() {
-            (now, outbox.now) = (time, time)
+            (now, outbox.now, outbox.isCalm) = (time, time, isCalm)
             report.events += 1
             if case .end = event {
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
@@ -300,9 +306,6 @@ public struct World {
         case .completed(let node, let life):
             guard isAwake(node, life, event) else { return }
             completionArrives(node)
-        case .snapshotArrives(let parcel):
-            if sleeps(parcel.to, event) { return }
-            try snapshotArrives(parcel)
         case .restart(let node):
             if absentTarget == nodes[node].group { return queue.schedule(event, at: now + 100) }
             if !nodes[node].isUp, !isManaged {
@@ -320,12 +323,6 @@ public struct World {
             guard isAwake(node, life, event) else { return }
             queue.schedule(event, at: now + knobs.stepInterval)
             try step(node)
-        case .alarm(let node, let life):
-            guard isAwake(node, life, event) else { return }
-            try alarmRings(node)
-        case .moveAnswer(let node, let life, let answer, let id):
-            guard isAwake(node, life, event) else { return }
-            try pump(node, answer, to: id)
         case .peerQuestion(let call, let node, let life, let question):
             if nodes[node].life == life, sleeps(node, event) { return }
             try peerQuestionArrives(call, node, life, question)
@@ -366,10 +363,8 @@ public struct World {
         switch event {
         case .tick(let node, _), .round(let node, _), .deliver(let node, _, _), .input(let node, _, _),
             .written(let node, _), .completed(let node, _), .restart(let node), .step(let node, _),
-            .alarm(let node, _), .moveAnswer(let node, _, _, _), .peerQuestion(_, let node, _, _),
-            .later(let node, _, _):
+            .peerQuestion(_, let node, _, _), .later(let node, _, _):
             node
-        case .snapshotArrives(let parcel): parcel.to
         case .request(let request): request.to
         case .peerAnswer(let call, _), .liveness(let call): peerCalls[call]?.from
         case .streamSends, .streamAlarm, .streamBreaks, .answer, .attemptEnds, .callEnds, .client, .administrator,

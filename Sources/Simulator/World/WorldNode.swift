@@ -55,13 +55,10 @@ final class WorldNode {
     var waiters: [UInt64: Waiter] = [:]
     /// The newest map that it has heard of.
     var map: ShardMap?
-    /// Of a group's node.
-    var driver: MoveDriver?
-    var desks = Desks()
+    var fence: Fence?
+    var process: SimulatedProcess?
     var frontEnd: FrontEnd?
-    /// When the driver is woken; 0: it isn't to be.
-    var alarm: UInt64 = 0
-    /// What the driver has seen of the replica.
+    /// As of the last round.
     var seen = Seen()
     /// The controller's node that answered last.
     var controllerLeader: String?
@@ -90,6 +87,8 @@ final class WorldNode {
 
     var isUp: Bool { core != nil }
 
+    func requireSpace(at now: UInt64) throws(EngineError) { if fullUntil > now { throw .noSpace(place: name) } }
+
     var notLeader: KvError {
         guard let core = shell?.driver.core, let leader = core.leader, leader != core.id,
             let address = core.membership[leader]?.address
@@ -105,7 +104,7 @@ final class WorldNode {
         /// Builds that lack this version refuse the directory.
         var prepared: ClusterVersion = .v2
         /// What an earlier process was fetching.
-        var leftovers: [ShardEpoch: (manifests: [FamilyManifest], rows: [FamilyRow])] = [:]
+        var leftovers: [String: SimulatedFiles.Directory] = [:]
     }
 
     enum Waiter {
@@ -132,44 +131,9 @@ final class WorldNode {
         var waitsFor: String?
     }
 
-    /// What a process knows as either end of moves.
-    struct Desks {
-        var source = SourceDesk()
-        /// Whoever waits for a shard that is on its way to another group.
-        var handOvers = HandOvers<World.FateWaiter>()
-        /// Whoever writes into a shard faster than it is copied.
-        var braked = BrakedWrites<World.ThrottledWrite>()
-        var target = TargetDesk()
-        var consistency: ConsistencyState = ConsistencyState()
-        var exports = ExportTable()
-        var files: [UInt64: ExportFile] = [:]
-        /// What is being fetched.
-        var incoming: [UInt64: Incoming] = [:]
-        /// Those who wait for an export that is being made.
-        var waiting: [UInt64: [PeerContinuation]] = [:]
-
-        mutating func admit(
-            _ request: @escaping World.ThrottledWrite, of bytes: Int, to shard: ShardID, now: Milliseconds
-        ) -> BrakedWrites<World.ThrottledWrite>.Verdict {
-            braked.asked(request, of: bytes, to: shard, &source.brake, now: now)
-        }
-
-        mutating func giveTurns(now: Milliseconds, alarm: Milliseconds?) -> BrakedWrites<World.ThrottledWrite>.Turn {
-            braked.time(now, &source.brake, alarm: alarm)
-        }
-    }
-
-    struct ExportFile {
-        var offer: ExportOffer
-        var rows: [FamilyRow] = []
-        var isKept = false
-    }
-
     /// The process is gone, with all that it knew.
     func forget() {
-        for incoming in desks.incoming.values where incoming.keptFor == nil && !incoming.rows.isEmpty {
-            directory.leftovers[incoming.call.order.shard] = (incoming.plan.manifests, incoming.rows)
-        }
+        process.take()?.kill()
         frontEnd.take()?.forwarder.life += 1
         mayBeFenced = true
         core = nil
@@ -180,9 +144,7 @@ final class WorldNode {
         waiters = [:]
         completions = []
         map = nil
-        driver = nil
-        desks = Desks()
-        alarm = 0
+        fence = nil
         seen = Seen()
         controllerLeader = nil
         polls = [:]

@@ -5,6 +5,7 @@ import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
 import FlotillaSharding
+import FlotillaTransfer
 import Keyspace
 
 /// Collects the observations for `ClusterHealth`.

@@ -1,5 +1,6 @@
 internal import FlotillaAuth
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace

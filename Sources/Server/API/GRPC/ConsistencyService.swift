@@ -1,4 +1,5 @@
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -56,8 +57,6 @@ struct ConsistencyService: Flotilla_V1_Consistency.SimpleServiceProtocol {
 
     private func checkAddressee(_ party: Flotilla_V1_Party, _ incarnation: Data) throws {
         try comparer.node.check(Party(party))
-        guard incarnation.array == comparer.node.incarnation.bytes else {
-            throw KvError(.failedPrecondition, "the node has a different incarnation; its disk was lost")
-        }
+        try comparer.node.check(Incarnation(bytes: incarnation.array))
     }
 }

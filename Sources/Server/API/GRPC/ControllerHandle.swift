@@ -1,5 +1,6 @@
 internal import Engines
 package import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 package import GRPCCore
 package import Keyspace

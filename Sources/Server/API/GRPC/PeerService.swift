@@ -3,6 +3,7 @@ internal import Engines
 internal import FlotillaAdmission
 internal import FlotillaAuth
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import FoundationEssentials
 internal import GRPCCore
 internal import Keyspace
@@ -18,6 +19,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         let source: MoveSource
         let target: MoveTarget
     }
+
+    /// A reader that stalls for this long is dropped, because its export cannot expire meanwhile.
+    private static var readerTimeout: Duration { .seconds(60) }
 
     let node: Node<Machine>
     /// `nil` in a controller's node, which has no shards.
@@ -86,11 +90,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         } else if request.toIncarnation.array != node.incarnation.bytes {
             response.reason = "the snapshot is for an earlier incarnation of this node; its disk was lost"
         } else {
-            do {
-                let reason = try await node.fetchSnapshot(
-                    from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
-                (response.accepted, response.reason) = (reason == nil, reason ?? "")
-            } catch let obstacle as MoveObstacle where obstacle.lacksRoom { response.reason = obstacle.text }
+            let reason = try await node.fetchSnapshot(
+                from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
+            (response.accepted, response.reason) = (reason == nil, reason ?? "")
         }
         return response
     }
@@ -100,41 +102,39 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     ) async throws -> Flotilla_V1_Export {
         let permission: Permission = if case .copy? = request.what { .admin } else { .node }
         try node.access.authorizer.require(permission, of: RoutedCall.principal)
-        let question: ExportQuestion
+        guard node.host != nil else { throw node.unavailable() }
+        try node.check(
+            Party(clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array))
+        let newest = ClusterVersion(reported: request.newestVersion)
+        var export = Flotilla_V1_Export()
+        let offer: ExportOffer
         switch request.what {
         case .snapshotFor(let bytes):
-            guard let life = Incarnation(bytes: bytes.array) else {
+            guard let receiver = Incarnation(bytes: bytes.array) else {
                 throw KvError(.failedPrecondition, "the receiver is not a member of the group")
             }
-            question = .snapshot(for: life)
+            offer = try await node.openSnapshot(
+                for: receiver, formats: request.formats, receiverSupports: newest, verifier: verifier)
         case .shard(let shard):
-            _ = try needMoves()
-            question = .shard(ShardEpoch(shard), isWhole: request.whole)
-        case .copy(let copy): question = .copy(fromLeader: copy.fromLeader)
-        case .repair(let repair):
-            question = .repair(
-                RepairRequest(
-                    scope: try CheckScope(wire: repair.scope), index: repair.index,
-                    receiver: ReplicaID(repair.receiver), isTrusted: repair.trusted))
+            offer = try await needMoves().source.openExport(
+                of: ShardEpoch(shard), isWhole: request.whole, formats: request.formats)
+        case .copy(let copy):
+            export.source.leads = try await node.confirmBackupSource(mustLead: copy.fromLeader)
+            (export.source.id, export.source.engine) = (node.options.id, node.engine.name.rawValue)
+            offer = try await node.openSnapshot(
+                for: nil, formats: [ChunkFormat.portable], receiverSupports: newest, verifier: verifier)
+        case .repair(let wire):
+            let repair = RepairRequest(
+                scope: try CheckScope(wire: wire.scope), index: wire.index, receiver: ReplicaID(wire.receiver),
+                isTrusted: wire.trusted)
+            offer = try await needMoves().source.comparer.repairExport(repair, formats: request.formats)
         case nil: throw KvError(.invalidArgument, "the request names nothing to export")
         }
-        let offer = try await node.openExport(
-            question,
-            of: Party(
-                clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array),
-            formats: request.formats, receiverSupports: ClusterVersion(reported: request.newestVersion),
-            verifier: verifier,
-            openShard: { try await needMoves().source.openExport(of: $0, isWhole: $1, formats: request.formats) },
-            openRepair: { try await needMoves().source.comparer.repairExport($0, formats: request.formats) })
-        var export = Flotilla_V1_Export()
         export.id = offer.id
         export.needsSetAside = offer.needsSetAside
         export.unverified = offer.isUnverified
         export.header = Data(offer.header)
         export.manifests = try offer.manifests.map { try JSONEncoder().encode($0) }
-        if let source = offer.source {
-            (export.source.id, export.source.engine, export.source.leads) = (source.id, source.engine, source.leads)
-        }
         return export
     }
 
@@ -147,14 +147,19 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
 
     func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws {
         try checkGroup(GroupID(request.gid))
-        let part = ExportDesk.Part(
-            id: request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
-            length: request.length)
         let principal: Principal = RoutedCall.principal
         do {
-            try await node.exports.read(part) { piece in
-                try node.access.authorizer.require(.admin, of: principal)
-                try await send(piece)
+            try await withIdleDeadline(Self.readerTimeout) { pulse in
+                try await node.exports.read(
+                    request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
+                    length: request.length
+                ) { capacity, fill in
+                    try node.access.authorizer.require(.admin, of: principal)
+                    let piece = try ExportPieceFrame(capacity: capacity, fill: fill)
+                    if !piece.data.isEmpty { try await send(piece) }
+                    pulse.beat()
+                    return piece.data.count
+                }
             }
         } catch let error as EngineError {
             // A streamed export reads from the engine.
@@ -173,19 +178,11 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
 
     // MARK: - Moves
 
-    private func checkMigration(of shard: UInt32, to gid: UInt64, at version: UInt32) async throws {
-        if let refusal = node.fence.refusal(of: ShardID(shard)) { throw KvError(.unavailable, refusal.message) }
-        let (source, target) = (try node.activeVersion(), ClusterVersion(reported: version))
-        guard target < source else { return }
-        let record = try await node.read { [node] in try GroupReader(node.layout, in: $0).record(ShardID(shard)) }
-        try VersionGate.checkMigration(of: record, source: source, to: GroupID(gid), target: target)
-    }
-
     func freezeShard(request: Flotilla_V1_ShardEpoch, context: ServerContext) async throws -> Flotilla_V1_FrozenShard {
         try node.check(Party(request.party))
-        try await checkMigration(of: request.shard, to: request.to, at: request.activeVersion)
         let frozen = try await needMoves().source.freeze(
-            ShardEpoch(request), for: GroupID(request.to), after: request.hasAfter ? request.after : nil)
+            ShardEpoch(request), for: GroupID(request.to), at: ClusterVersion(reported: request.activeVersion),
+            after: request.hasAfter ? request.after : nil)
         var response = Flotilla_V1_FrozenShard()
         response.userHash = frozen.hashes.user.description
         response.sessionHash = frozen.hashes.session.description
@@ -199,11 +196,11 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         request: Flotilla_V1_PrepareShardRequest, context: ServerContext
     ) async throws -> Flotilla_V1_PreparedShard {
         try node.check(Party(request.party))
-        try await checkMigration(of: request.shard, to: request.to, at: request.activeVersion)
         let pace = CopyPace(
             needsHashes: request.needsHashes, bytesAllowed: request.hasBytesAllowed ? request.bytesAllowed : nil)
         let prepared = try await needMoves().source.prepare(
-            ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch), for: GroupID(request.to), pace)
+            ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch), for: GroupID(request.to),
+            at: ClusterVersion(reported: request.activeVersion), pace)
         var response = Flotilla_V1_PreparedShard()
         response.through = prepared.through
         response.bytes = prepared.bytes
@@ -228,9 +225,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         guard GroupID(request.gid) == node.options.gid, request.clusterID.array == node.clusterID else {
             throw KvError(.failedPrecondition, "this node belongs to another group or cluster")
         }
-        guard request.toIncarnation.array == node.incarnation.bytes else {
-            throw KvError(.failedPrecondition, "the node has a different incarnation; its disk was lost")
-        }
+        try node.check(Incarnation(bytes: request.toIncarnation.array))
         var order = StageOrder(
             shard: ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch),
             goal: request.userHash.isEmpty && request.sessionHash.isEmpty
@@ -243,8 +238,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         }
         var response = Flotilla_V1_StageShardResponse()
         response.incarnation = request.toIncarnation
-        do { response.activated = try await target.stage(order) } catch let obstacle as MoveObstacle {
-            throw KvError(.failedPrecondition, obstacle.text)
+        do { response.activated = try await target.stage(order) } catch let error as TransferError {
+            throw KvError(.failedPrecondition, error.description)
         }
         return response
     }
@@ -255,7 +250,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         try node.check(Party(request.party))
         // What isn't an address is no hint.
         let leader = Address(toCall: request.leaderAddress) == nil ? "" : request.leaderAddress
-        try needMoves().source.hearOfMove(
+        try needMoves().source.waiting.decide(
             ShardEpoch(shard: ShardID(request.shard), epoch: request.epoch),
             .moved(ShardOwner(gid: GroupID(request.to), epoch: request.epoch, leader: leader)))
         return Flotilla_V1_HandOverResponse()

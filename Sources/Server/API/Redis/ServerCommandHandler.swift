@@ -3,6 +3,7 @@ internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FlotillaScripting
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog

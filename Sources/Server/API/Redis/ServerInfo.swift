@@ -3,6 +3,7 @@ internal import FlotillaDataModel
 internal import FlotillaPipeline
 internal import FlotillaRESP
 internal import FlotillaTelemetry
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftHost
 internal import RaftLog
@@ -71,7 +72,9 @@ struct ServerInfo {
         var map = try await service.shardMap()
         // A redirected client reloads the slots, possibly before the map shows the migration.
         for shard in map.shardIDs {
-            guard let owner = service.group?.source.owner(of: shard), owner.epoch > map[shard].epoch else { continue }
+            guard let owner = service.group?.source.waiting.owner(of: shard), owner.epoch > map[shard].epoch else {
+                continue
+            }
             if map.groups[owner.gid] != nil { map.shards[shard.index].gid = owner.gid }
         }
         var picture = await service.directory.picture(of: map, own: backend.status)

@@ -20,8 +20,8 @@ struct BackupJob: Codable, Sendable {
         case delete
         /// Returns the location if it is a backup, or else each cluster's newest verified backup below it.
         case find
-        /// Verifies these groups' files. Returns a `BackupSummary`.
-        case inspect(groups: [GroupID])
+        /// Verifies these groups' files, and that the engine may hold them. Returns a `BackupSummary`.
+        case inspect(groups: [GroupID], engine: EngineName)
         case restore(ReplicaRestore)
     }
 

@@ -40,7 +40,7 @@ package struct BackupWorker {
         case .create(let arguments): try create(arguments)
         case .delete: try store().delete()
         case .find: try find()
-        case .inspect(let groups): try inspect(groups)
+        case .inspect(let groups, let engine): try inspect(groups, for: engine)
         case .restore(let restore): try restore.execute(from: store())
         }
     }
@@ -82,8 +82,9 @@ package struct BackupWorker {
         return try BackupLayout.newestVerified(among: files).prefix(Self.clustersListedMax).map(job.location.appending)
     }
 
-    private func inspect(_ groups: [GroupID]) throws -> BackupSummary {
+    private func inspect(_ groups: [GroupID], for engine: EngineName) throws -> BackupSummary {
         let backup = try Backup(Archive(store().read(groups: groups)))
+        try VersionGate.checkEngine(engine, active: ClusterVersion(of: backup.controller.header))
         try backup.verifyFiles(of: groups)
         var summary = BackupSummary(
             location: job.location, seal: backup.archive.seal, createdAt: backup.archive.manifest.createdAtMs,

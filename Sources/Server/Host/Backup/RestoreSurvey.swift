@@ -19,8 +19,9 @@ struct BackupInspection: Codable, Sendable {
 
     func execute(on agent: HostAgent) async throws -> Response {
         guard await agent.registry == nil else { throw InitSurvey.alreadyInitialized(agent.options.address) }
+        let engine = await agent.engine
         let job = BackupJob(
-            operation: groups.map { .inspect(groups: $0) } ?? .find, location: location,
+            operation: groups.map { .inspect(groups: $0, engine: engine) } ?? .find, location: location,
             dataDirectory: agent.options.gateway.directory)
         do {
             if groups == nil { return Response(found: try await job.run(returning: [BackupLocation].self)) }

@@ -1,0 +1,69 @@
+internal import Engines
+internal import FlotillaSharding
+internal import FlotillaTransfer
+internal import Keyspace
+internal import RaftLog
+
+/// Starts a process's background tasks, and passes them the replica's events.
+extension World {
+    /// Production's interval, scaled like the election timeout.
+    static let consistencyInterval: UInt64 = 250
+
+    mutating func startProcess(_ node: Int, _ shell: ReplicaShell) throws {
+        let process = try SimulatedProcess(node, shell, in: &self)
+        nodes[node].process = process
+        process.settings = transferSettings()
+        guard nodes[node].group != .controller else { return }
+        let (source, target, scheduler) = (MoveSource(node: process), MoveTarget(node: process), process.scheduler)
+        process.moves = (source, target)
+        let arrivals = ArrivalLog(scheduler)
+        let mover = ShardMover(node: process, controllers: process.calls, target: target, arrivals: arrivals) { map in
+            scheduler.emit { world, node in
+                world.note(node, "receives map \(map.number)")
+                world.nodes[node].map = map
+                try world.updateFence(node)
+                world.shareMap(on: node)
+                source.adopt(map)
+            }
+        }
+        scheduler.spawn { await mover.run() }
+        scheduler.spawn { await process.pacer.run() }
+        guard options.plant == nil else { return }
+        scheduler.spawn { await ConsistencyMonitor(comparer: source.comparer).run() }
+        observeConsistency(on: node)
+    }
+
+    private mutating func transferSettings() -> TransferSettings {
+        var settings = TransferSettings()
+        (settings.copyLimits, settings.throttleLimits) = (knobs.copying, knobs.curbing)
+        (settings.moveTimeout, settings.injectedBug) = (knobs.movePatience, options.plant?.inMoves)
+        (settings.pageBytes, settings.sliceBytes) = (knobs.changesBytesMax, 100)
+        settings.pollInterval = Self.consistencyInterval
+        settings.checkInterval = options.scenario == nil ? pick([500, 1_000, 2_000]) : 0
+        if chance(30) { settings.checkRangeBytes = 4_096 }
+        return settings
+    }
+
+    /// Call it after each round.
+    mutating func followReplica(_ node: Int, _ shell: ReplicaShell) {
+        let seen = WorldNode.Seen(
+            leads: shell.driver.core.isLeader && shell.driver.core.hasCommittedInTerm, term: shell.driver.core.term,
+            leader: shell.driver.core.leader, membershipIndex: shell.driver.core.membership.index,
+            waitsFor: shell.driver.waitsFor)
+        guard exchange(&nodes[node].seen, with: seen) != seen, let process = nodes[node].process else { return }
+        let leader = seen.leader.flatMap { groups[nodes[node].group].nodes.dropFirst(Int($0.rawValue)).first }
+        process.leaderAddress = leader.map { nodes[$0].address } ?? ""
+        process.changeHandler?()
+    }
+
+    mutating func sendSnapshot(_ node: Int, to member: Member) {
+        guard let process = nodes[node].process else { return }
+        let (raft, number) = (process.raft, takeNumber())
+        raft.offers[member.id] = (number, nil)
+        process.scheduler.spawn {
+            let isLoaded = await process.offerSnapshot(to: member)
+            guard let offer = raft.offers[member.id], offer.number == number else { return }
+            raft.post(.snapshotEnded(to: member.id, isLoaded ? offer.index : nil))
+        }
+    }
+}

@@ -1,0 +1,144 @@
+internal import Engines
+package import FlotillaSharding
+internal import Keyspace
+internal import Logging
+internal import RaftHost
+internal import RaftLog
+
+/// Collects the digests of a group's replicas and acts on their differences. It works on any member.
+package struct ReplicaComparer: Sendable {
+    /// An election must not discard the progress of a long pass.
+    private static let checkpointAttempts: Int = 30
+
+    package let witness: ReplicaWitness
+
+    init(node: any ShardNode) { witness = ReplicaWitness(node: node) }
+
+    package var node: any ShardNode { witness.node }
+    private var calls: any ConsistencyPeers { node.witnesses }
+
+    /// Returns the log index of a new checkpoint entry.
+    func checkpoint(id: UInt64 = 0, isForRepair: Bool = false) async throws -> LogIndex {
+        let leader: String = node.leaderAddress
+        guard !leader.isEmpty else { throw node.notLeader() }
+        do {
+            return try await calls.checkpoint(id, repairing: isForRepair ? node.id : nil, of: node.party, at: leader)
+        } catch {
+            throw KvError(.unavailable, "cannot commit a checkpoint: \(reason(of: error))")
+        }
+    }
+
+    private func checkpoint(attempts: Int) async throws -> LogIndex {
+        for _ in 1..<attempts {
+            if let index = try? await checkpoint() { return index }
+            try await node.runtime.sleep(node.settings.pollInterval)
+        }
+        return try await checkpoint()
+    }
+
+    /// Compares all data of the group.
+    ///
+    /// - Parameter bytesPerSecond: the average rate at which each replica reads; `nil` for no limit.
+    package func check(trustsOwnCopy: Bool = false, bytesPerSecond: Int? = nil) async throws -> ConsistencyPass {
+        try witness.requireVersion()
+        if trustsOwnCopy {
+            // A majority's quarantine stands while another copy may exist.
+            try await witness.removeMarks(
+                node.fellows.isEmpty ? node.integrity.marks.names : [ReplicaMarks.unverifiedName])
+        }
+        var pass = ConsistencyPass(on: node.id, trustsOwnCopy: trustsOwnCopy, rangeBytes: node.settings.checkRangeBytes)
+        while let range = pass.next {
+            let index: LogIndex = try await checkpoint(attempts: pass.scopes.isEmpty ? 1 : Self.checkpointAttempts)
+            let request: DigestRequest = DigestRequest(.range(range), at: index)
+            var tally: DigestTally = DigestTally(try node.runningReplica().status.membership)
+            // A background pass has time to ask a silent member again.
+            let members: [Member] = tally.membership.members.filter {
+                bytesPerSecond != nil || !pass.silent.contains($0.id)
+            }
+            let responses: [(ReplicaID, ReplicaDigest?)] = await members.concurrentMap {
+                let response: ReplicaDigest? = await digest(request, of: $0)
+                return ($0.id, response)
+            }
+            for (id, digest) in responses {
+                tally.digests[id] = digest
+            }
+            try Task.checkCancellation()
+            await report(pass.record(tally, at: request.index), at: request.index, in: tally.membership)
+            if let bytesPerSecond, let bytes = tally.digests.values.map(\.bytesRead).max() {
+                try await node.runtime.sleep(for: .seconds(bytes) / bytesPerSecond)
+            }
+        }
+        node.integrity.record(pass)
+        if bytesPerSecond != nil, let member = pass.silent.min() {
+            node.log.warning("the consistency check is incomplete: node \(member) is unreachable or behind")
+        }
+        if let index = node.integrity.marks.unverifiedAt, pass.verifies(snapshotAt: index) {
+            try await witness.removeMarks(
+                [ReplicaMarks.unverifiedName], noted: ReplicaMarks.unverifiedRow(at: index).note)
+            node.log.info("the other replicas confirm the snapshot at log index \(index)")
+        }
+        return pass
+    }
+
+    /// The hashes of a migrating shard, once a quorum of replicas agrees with this one.
+    func confirmedHashes(of shard: ShardEpoch, isFrozen: Bool, at index: LogIndex) async throws -> ShardHashes {
+        node.replica?.expedite()
+        let request: DigestRequest = DigestRequest(.migration(shard, isFrozen: isFrozen), at: index)
+        let (hashes, tally): (ShardHashes, DigestTally) = try await compare(request, receiver: nil) {
+            let own: MigrationBase.Statement = try await witness.statement(about: shard, isFrozen: isFrozen)
+            return (own.hashes, own.digest)
+        }
+        try tally.approve(.migration, from: node.id)
+        return hashes
+    }
+
+    /// Runs `read` on this replica while the other voters compute their digests. A slow voter does not delay a majority.
+    func compare<Value: Sendable>(
+        _ request: DigestRequest, receiver: ReplicaID?, _ read: () async throws -> (Value, ReplicaDigest)
+    ) async throws -> (Value, DigestTally) {
+        var tally: DigestTally = DigestTally(try node.runningReplica().status.membership, receiver: receiver)
+        let others: [Member] = tally.witnesses.filter { $0.id != node.id }
+        let (responses, post) = AsyncStream.makeStream(of: (ReplicaID, ReplicaDigest?).self)
+        // They run to their end: a slow voter's scan is needed if another voter fails before the freeze.
+        for member in others { node.runtime.spawn { _ = post.yield((member.id, await digest(request, of: member))) } }
+        let (value, own): (Value, ReplicaDigest) = try await read()
+        tally.digests[node.id] = own
+        for await (id, digest) in responses.prefix(others.count) {
+            tally.digests[id] = digest
+            if tally.isDecided { break }
+        }
+        await report(tally.mismatches(), at: request.index, in: tally.membership)
+        return (value, tally)
+    }
+
+    private func digest(_ request: DigestRequest, of member: Member) async -> ReplicaDigest? {
+        do {
+            if member.incarnation == node.incarnation { return try await witness.digest(request) }
+            return try await calls.digest(request, of: node.party, at: located(member))
+        } catch {
+            node.log.debug("no digest from node \(member.id): \(reason(of: error))")
+            return nil
+        }
+    }
+
+    private func report(_ mismatches: [DigestTally.Mismatch], at index: LogIndex, in membership: Membership) async {
+        guard !mismatches.isEmpty else { return }
+        node.integrity.record(mismatches)
+        for mismatch in mismatches {
+            let mark: ReplicaMarks.Quarantine = ReplicaMarks.Quarantine(index: index, trusted: mismatch.trusted)
+            for member in mismatch.outvoted.compactMap({ membership[$0] }) {
+                node.log.error("the copy of \(mismatch.scope) on node \(member.id) differs at log index \(index)")
+                do { try await calls.quarantine(mismatch.scope, mark, of: node.party, at: located(member)) } catch {
+                    node.log.warning("cannot quarantine the copy on node \(member.id): \(reason(of: error))")
+                    node.integrity.suspect()
+                }
+            }
+        }
+    }
+
+    private func located(_ member: Member) -> Member {
+        var member: Member = member
+        member.address = node.address(of: member)
+        return member
+    }
+}

@@ -1,0 +1,169 @@
+internal import Bytes
+internal import Engines
+internal import FlotillaSharding
+package import Keyspace
+internal import Logging
+internal import RaftHost
+package import RaftLog
+
+/// Raft snapshots: the leader offers one, and the follower fetches it.
+extension TransferNode {
+    // MARK: - Sender
+
+    /// Returns whether the member has loaded a snapshot. A failure returns after a pause, because the leader retries at once.
+    package func offerSnapshot(to member: Member) async -> Bool {
+        var member = member
+        member.address = address(of: member)
+        do {
+            // The export request of release cada8d8 looks like that of 70b7754.
+            if let peer = await condition(of: member) {
+                try VersionGate.checkBuild(of: "its build", supports: peer.newestVersion, needs: activeVersion())
+            }
+            let refusal = try await peers.offerSnapshot(
+                to: member, of: layout.gid, clusterID: party.clusterID, term: replica?.status.term ?? 0, from: address)
+            guard let refusal else { return true }
+            log.info("node \(member.id) refused a snapshot: \(refusal)")
+            try? await runtime.sleep(settings.pollInterval)
+        } catch {
+            log.warning("snapshot to node \(member.id) failed: \(reason(of: error))")
+            try? await runtime.sleep(settings.pollInterval / 2)
+        }
+        return false
+    }
+
+    /// Exports the whole group.
+    ///
+    /// - Parameter receiver: `nil` for a backup.
+    package func openSnapshot(
+        for receiver: Incarnation?, formats: [String], receiverSupports newest: ClusterVersion,
+        verifier: any ExportVerifier
+    ) async throws -> ExportOffer {
+        // Checked before the export, to refuse quickly, and after it, because the version may activate in between.
+        let checkReceiver: @Sendable () throws -> Void = { [self] in
+            try VersionGate.checkBuild(
+                of: "the program that requests the snapshot", supports: newest, needs: activeVersion())
+        }
+        let status = try runningReplica().status
+        try checkReceiver()
+        let member = status.membership.members.first { $0.incarnation == receiver }?.id
+        guard member != nil || receiver == nil else {
+            throw KvError(.failedPrecondition, "the receiver is not a member of the group")
+        }
+        try requireApplying()
+        return try await verifier.verifiedExport(for: member) { [self] checkpoint in
+            try await exports.open { [self] directory, _ in
+                let contents = try noticingDamage { try export(for: member, formats, to: directory, from: checkpoint) }
+                try checkReceiver()
+                return contents
+            }
+        }
+    }
+
+    package func requireApplying() throws(KvError) {
+        guard replica?.status.waitsFor != nil else { return }
+        throw KvError(.unavailable, "this node cannot apply its next log entry; see its status")
+    }
+
+    private func export(
+        for member: ReplicaID?, _ formats: [String], to directory: String, from checkpoint: (any ReadSnapshot)?
+    ) throws -> ExportStore.Contents {
+        let snapshot = try checkpoint ?? engine.snapshot()
+        var isKept = checkpoint != nil
+        defer { if !isKept { snapshot.close() } }
+        let (header, families) = try runningReplica().beginExport(for: member, of: snapshot)
+        // The size of the engine's files includes the log, but is known at once.
+        let statistics = try engine.statistics()
+        let total = statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes)
+        let bytes = total <= transferSpace.availableBytes ? total : (try? storedBytes(of: families)) ?? total
+        let contents = try export(
+            families, ofAbout: bytes, from: snapshot, header: header.encodedAsVersion2, formats: formats,
+            to: directory, isBackup: member == nil)
+        if contents.stream != nil { isKept = true }
+        return contents
+    }
+
+    // MARK: - Receiver
+
+    /// Fetches a snapshot and passes it to the replica. Returns the reason of a refusal.
+    ///
+    /// - Parameter term: the sender's. A snapshot of a later term cancels this one.
+    package func fetchSnapshot(from address: String, cluster: [UInt8], term: Term) async throws -> String? {
+        guard let replica else { return "the node is starting" }
+        guard let turn = beginReceiving(term) else { return "another snapshot is being received" }
+        defer { endReceiving(turn) }
+        let directory = try files.directories.make("in")
+        defer { files.directories.removeSoon(directory) }
+        let sender = SourceGroup(
+            party: Party(clusterID: cluster, gid: layout.gid, identity: party.identity), addresses: [address])
+        let (subject, available) = (ExportQuestion.snapshot(for: incarnation), transferSpace.availableBytes)
+        let fetched: ExportFetch.Fetched
+        do {
+            fetched = try await ExportFetch(subject, from: sender, into: directory, on: self) { self.isReceiving(turn) }
+                .run()
+        } catch let error as TransferError where error.lacksSpace { return error.description }
+        defer { withExtendedLifetime(fetched.reservation) {} }
+        let header = try SnapshotHeader(encoded: fetched.header)
+        try await prepare(for: ClusterVersion(of: header))
+        if fetched.needsSetAside { try await runtime.offload(at: .low) { try self.setAllShardsAside() } }
+        if fetched.isUnverified {
+            try await runtime.offload { try self.integrity.markUnverified(at: header.applied.position.index) }
+            await holdLogs()
+        }
+        do {
+            try await runtime.offload(at: .low) {
+                try self.install(header, fetched.manifests, from: directory, replica)
+            }
+        } catch let error as EngineError where error.isForWantOfRoom {
+            // The real need is unknown.
+            transferSpace.noteShortage(of: subject, taking: available.addingClamped(available / 2))
+            return "its rows do not fit into the \(available >> 20) MiB that were free; free disk space"
+        }
+        // Refreshes the cached version.
+        _ = try? activeVersion()
+        let formats = Set(fetched.manifests.map(\.format)).sorted().joined(separator: ", ")
+        let contents = formats.isEmpty ? "no families" : formats
+        log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(contents))")
+        return nil
+    }
+
+    private func install(
+        _ header: SnapshotHeader, _ manifests: [FamilyManifest], from directory: String, _ replica: any RaftReplica
+    ) throws(EngineError) {
+        guard manifests.count == header.families.count else { throw .corruption(place: "snapshot header") }
+        var loaded: [FamilyID] = []
+        do throws(EngineError) {
+            for (number, manifest) in manifests.enumerated() {
+                guard transferSpace.canLoad(manifest) else { throw .noSpace(place: directory) }
+                loaded.append(try load(manifest, from: "\(directory)/\(number)"))
+                files.directories.remove("\(directory)/\(number)")
+            }
+        } catch {
+            replica.discard(loaded)
+            throw error
+        }
+        replica.install(SnapshotInstall(header: header, families: loaded))
+    }
+
+    /// Saves the rows that an unconfirmed snapshot will replace.
+    private func setAllShardsAside() throws {
+        let snapshot = try engine.snapshot()
+        defer { snapshot.close() }
+        let header = try SnapshotHeader.read(layout, in: snapshot).header
+        for scope in header.families.compactMap(CheckScope.init(name:)) {
+            let path = try setAside(scope, foundAt: header.applied.position.index)
+            log.warning(
+                "no independent replica confirms the snapshot that replaces \(scope); the old rows are in \(path)")
+        }
+    }
+
+    // MARK: - Log holds
+
+    package func holdLog() { replica?.holdLog(for: settings.logHoldTime) }
+
+    /// Keeps all members from compacting their logs for a few seconds. The member that can verify a snapshot then catches
+    /// up from the log, and its independent copy is not overwritten by another snapshot.
+    package func holdLogs() async {
+        holdLog()
+        _ = await fellows.concurrentMap { [self] in await witnesses.holdLog(of: party, at: address(of: $0)) }
+    }
+}

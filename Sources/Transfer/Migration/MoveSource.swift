@@ -1,0 +1,231 @@
+internal import Bytes
+internal import Engines
+package import FlotillaSharding
+package import Keyspace
+internal import Logging
+internal import RaftHost
+package import RaftLog
+internal import Synchronization
+
+/// The source of migrations: it serves the requests of a target group, as a `SourceCall` decides.
+package final class MoveSource: Sendable {
+    package let comparer: ReplicaComparer
+    package let waiting: WaitingRequests
+    package let meter: CopyMeter = CopyMeter()
+    private let node: any ShardNode
+
+    package init(node: any ShardNode) {
+        (self.node, comparer, waiting) = (node, ReplicaComparer(node: node), WaitingRequests(node: node))
+    }
+
+    private enum Answer {
+        case prepared(PreparedShard)
+        case frozen(FrozenShard)
+        case done
+    }
+
+    private static let unexpectedResponse = KvError(.internal, "unexpected response type")
+
+    package func prepare(_ shard: ShardEpoch, for target: GroupID, at version: ClusterVersion, _ pace: CopyPace)
+        async throws -> PreparedShard
+    {
+        try await checkTarget(target, at: version, of: shard.shard)
+        var pace = pace
+        // A retry must not export the shard again while the replicas disagree.
+        if comparer.witness.hasScanned(shard) { pace.needsHashes = true }
+        guard case .prepared(let prepared) = try await answer(.prepare(shard, for: target, pace)) else {
+            throw Self.unexpectedResponse
+        }
+        return prepared
+    }
+
+    package func freeze(_ shard: ShardEpoch, for target: GroupID, at version: ClusterVersion, after index: LogIndex?)
+        async throws -> FrozenShard
+    {
+        try await checkTarget(target, at: version, of: shard.shard)
+        node.replica?.holdProposals(for: node.pacer.pace.cutoverHold)
+        defer { node.replica?.releaseProposals() }
+        guard case .frozen(let frozen) = try await answer(.freeze(shard, for: target, after: index)) else {
+            throw Self.unexpectedResponse
+        }
+        return frozen
+    }
+
+    package func collect(_ shard: ShardEpoch, _ decision: ShardDecision) async throws {
+        guard case .done = try await answer(.collect(shard, decision)) else { throw Self.unexpectedResponse }
+    }
+
+    /// Refuses a fenced shard, and a target group with an older cluster version.
+    private func checkTarget(_ target: GroupID, at version: ClusterVersion, of shard: ShardID) async throws {
+        if let refusal = node.fencing(of: shard) { throw KvError(.unavailable, refusal.message) }
+        let own = try node.activeVersion()
+        guard version < own else { return }
+        let record = try await node.read(isUrgent: true) { [node] in try GroupReader(node.layout, in: $0).record(shard)
+        }
+        try VersionGate.checkMigration(of: record, source: own, to: target, target: version)
+    }
+
+    private func chargeWriters(of shard: ShardID, _ reader: GroupReader) throws(EngineError) {
+        guard let changed = try reader.record(shard)?.tracking?.bytes else { return }
+        waiting.source.withLock { $0.brake.charge(shard, changed: changed, now: node.runtime.now) }
+    }
+
+    package func adopt(_ map: ShardMap) {
+        let leaving = map.leaving(node.layout.gid)
+        // Raft snapshots share the pacer, and keep the normal priority in a group without migrations.
+        let migrates = map.moves.contains { $0.move.from == node.layout.gid || $0.move.to == node.layout.gid }
+        node.pacer.note(leaving: leaving, priority: migrates ? map.movePriority : .normal)
+        (node.engine as? any SlicedLoadingEngine)?.setLoadRest(node.pacer.pace.rest)
+        waiting.adopt(map)
+    }
+
+    /// One page of a migrating shard's changes, from any replica.
+    package func changes(of shard: ShardEpoch, after index: LogIndex, row: [UInt8]?) async throws -> ShardChanges {
+        if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
+        let page = try await node.view { [self] reader in
+            try chargeWriters(of: shard.shard, reader)
+            return try reader.changes(of: shard, after: index, row: row, bytesMax: node.settings.pageBytes)
+        }
+        guard let page else { throw Self.notMoving(shard) }
+        waiting.source.withLock { $0.brake.renew(shard.shard, now: node.runtime.now) }
+        return page
+    }
+
+    private static func notMoving(_ shard: ShardEpoch) -> KvError {
+        KvError(.failedPrecondition, "shard \(shard.shard) is not migrating under epoch \(shard.epoch)")
+    }
+
+    private func answer(_ question: SourceQuestion) async throws -> Answer {
+        var call = SourceCall(question, needsQuorum: try needsQuorum())
+        call.plant = node.settings.injectedBug
+        var step = waiting.source.withLock { call.begin(&$0, now: node.runtime.now) }
+        while true {
+            waiting.admitWrites()
+            let finding: SourceCall.Finding
+            switch step {
+            case .prepared(let prepared): return .prepared(prepared)
+            case .frozen(let frozen): return .frozen(frozen)
+            case .done:
+                if let shard = call.thawed { waiting.decide(shard, .stays) }
+                return .done
+            case .refused(let error, let alarm):
+                if let alarm {
+                    node.log.critical("\(alarm)")
+                    node.integrity.suspect()
+                }
+                throw error
+            case .propose(let command): finding = try await propose(command)
+            case .confirm(let shard, let isFrozen, let index):
+                finding = .confirmed(try await comparer.confirmedHashes(of: shard, isFrozen: isFrozen, at: index))
+            case .look(let shard):
+                finding = try await node.view { reader in .looked(try SourceCall.Sight(shard, in: reader)) }
+            case .lookBack(let shard, let index):
+                // The followers apply the freeze meanwhile.
+                node.replica?.expedite()
+                // A larger page saves a round trip while the shard is frozen.
+                let bytesMax = 4 * node.settings.pageBytes
+                finding = try await node.view { reader in
+                    .looked(try SourceCall.Sight(shard, after: index, bytesMax: bytesMax, in: reader))
+                }
+            case .scan(let shard) where call.hasTime: finding = .looked(try await scanFrozen(shard))
+            case .scan(let shard):
+                finding = try await node.view(at: .low) { reader in
+                    .looked(try SourceCall.Sight(shard.shard, scannedUnder: shard.epoch, in: reader))
+                }
+            }
+            step = waiting.source.withLock { call.heard(finding, &$0, now: node.runtime.now) }
+        }
+    }
+
+    /// The result has no hashes unless the shard is frozen.
+    private func scanFrozen(_ shard: ShardEpoch) async throws -> SourceCall.Sight {
+        let (node, rows) = (node, try await node.view { try $0.frozen(shard) })
+        var hashes = rows.map { _ in ShardHashes() }
+        if case .family(let family)? = rows {
+            hashes = try await node.runtime.offload(at: .low) {
+                try node.noticingDamage { try node.pacer.hashes(of: family, in: node.engine, hasTime: true) }
+            }
+        }
+        // A shard is frozen once per epoch, so one that is still frozen has not changed during the scan.
+        var sight = try await node.view { try SourceCall.Sight(shard.shard, in: $0) }
+        sight.hashes = hashes
+        return sight
+    }
+
+    private func propose(_ command: GroupCommand) async throws -> SourceCall.Finding {
+        switch try await node.propose(command) {
+        case .stepped: return .stepped
+        case .outOfStep(let why): return .outOfStep(why)
+        default: throw KvError(.internal, "the state machine returned an unexpected result type")
+        }
+    }
+
+    // MARK: - Exports
+
+    /// Exports a shard that migrates from or to this group. The header is the source's log index.
+    package func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
+        if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
+        let (isFrozen, index) = try await node.view { try ($0.frozen(shard) != nil, $0.moving(shard)?.through) }
+        let known = node.files.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
+        let subject = ExportTable.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)
+        func open() async throws -> ExportOffer {
+            try await node.exports.open(subject) { [self] directory, wanted in
+                try node.noticingDamage { try export(shard, as: wanted, to: directory) }
+            }
+        }
+        // The receiver of a frozen or staged shard compares it with hashes that a quorum has confirmed.
+        guard let index, !isFrozen, try needsQuorum() else { return try await open() }
+        return try await comparer.confirmedExport(of: shard, at: index, open)
+    }
+
+    private func needsQuorum() throws -> Bool { try node.activeVersion().supports(.quorumConfirmation) }
+
+    /// Writes the shard's family, if it has any rows, into `directory/0`.
+    private func export(
+        _ shard: ShardEpoch, as wanted: @escaping @Sendable () -> String?, to directory: String
+    ) throws -> ExportStore.Contents {
+        let replica = try node.runningReplica()
+        let snapshot = try node.engine.snapshot()
+        var isStreamed = false
+        defer { if !isStreamed { snapshot.close() } }
+        let reader = GroupReader(node.layout, in: snapshot)
+        guard let copy = try reader.copy(of: shard, missing: replica.status.waitsFor) else {
+            throw Self.notMoving(shard)
+        }
+        guard case .family(let family) = copy.rows else {
+            return .init(header: bigEndianBytes(copy.through), manifests: [])
+        }
+        let size = try node.engine.statistics(of: family).bytes
+        let format = wanted() ?? ChunkFormat.portable
+        // Clients may be waiting for a frozen shard, so its export does not pause.
+        let (isServed, began) = (try reader.frozen(shard) == nil, node.runtime.now)
+        let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
+        let (progress, isConfirmedByQuorum) = (TransferProgress(), try needsQuorum())
+        meter.watch(shard, .exporting) { (progress.copied, size) }
+        defer { meter.end(shard) }
+        let contents = try node.export(
+            [family], ofAbout: size, from: snapshot, header: bigEndianBytes(copy.through), formats: [format],
+            to: directory
+        ) { [self] (slice, bytes) throws(EngineError) in
+            progress.set(progress.copied + UInt64(bytes), of: size)
+            guard wanted() == format else { throw .unsupported("\(format), which not all receivers support") }
+            let (pace, now) = (node.pacer.pace, node.runtime.now)
+            if isServed, pace.servesOnlyLeaving {
+                waiting.source.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
+                let current = try node.engine.snapshot()
+                defer { current.close() }
+                try chargeWriters(of: shard.shard, GroupReader(node.layout, in: current))
+            }
+            if now < restsUntil, pace.yields { pace.rest.take(after: slice, isCrowded: pace.isCrowded) }
+        }
+        let hash = contents.manifests[0].contentHash
+        if isConfirmedByQuorum {
+            comparer.witness.keep(try MigrationBase(shard, exportedAs: hash, in: reader))
+        } else {
+            let sight = try SourceCall.Sight(shard, exportedAs: hash, in: reader)
+            waiting.source.withLock { $0.learn(sight, of: shard) }
+        }
+        isStreamed = contents.stream != nil
+        return contents
+    }
+}
