@@ -58,17 +58,16 @@ package struct ConsistencyMonitor: Sendable {
             guard node.replica?.status.waitsFor != SnapshotRepair.waitName else { continue }
             let isSuspect: Bool = node.integrity.takeSuspicion()
             guard isSuspect || node.integrity.hasDispute || node.integrity.marks.unverifiedAt != nil else { continue }
-            let start = node.runtime.now
+            var scanTime: Milliseconds = 0
+            let pass = await check(bytesPerSecond: nil) { scanTime += $0 }
             // A replica that is catching up misses its own check.
-            if await check(bytesPerSecond: nil)?.silent.contains(node.id) ?? true, isSuspect {
-                node.integrity.suspect()
-            }
-            guard await sleep(max(node.settings.disputeDelay, (node.runtime.now - start) * 4)) else { return }
+            if isSuspect, pass?.silent.contains(node.id) ?? true { node.integrity.suspect() }
+            guard await sleep(max(node.settings.disputeDelay, 4 * scanTime)) else { return }
         }
     }
 
-    private func check(bytesPerSecond: Int?) async -> ConsistencyPass? {
-        do { return try await comparer.check(bytesPerSecond: bytesPerSecond) } catch {
+    private func check(bytesPerSecond: Int?, didScan: (Milliseconds) -> Void = { _ in }) async -> ConsistencyPass? {
+        do { return try await comparer.check(bytesPerSecond: bytesPerSecond, didScan: didScan) } catch {
             node.log.debug("consistency check: \(reason(of: error))")
             return nil
         }

@@ -3,7 +3,7 @@ package import FlotillaSharding
 internal import Keyspace
 internal import Logging
 internal import RaftHost
-internal import RaftLog
+package import RaftLog
 
 /// Collects the digests of a group's replicas and acts on their differences. It works on any member.
 package struct ReplicaComparer: Sendable {
@@ -38,8 +38,12 @@ package struct ReplicaComparer: Sendable {
 
     /// Compares all data of the group.
     ///
-    /// - Parameter bytesPerSecond: the average rate at which each replica reads; `nil` for no limit.
-    package func check(trustsOwnCopy: Bool = false, bytesPerSecond: Int? = nil) async throws -> ConsistencyPass {
+    /// - Parameters:
+    ///   - bytesPerSecond: the average rate at which each replica reads; `nil` for no limit.
+    ///   - didScan: receives the median response time for each range, which leaves out waits for elections and lagging members.
+    package func check(
+        trustsOwnCopy: Bool = false, bytesPerSecond: Int? = nil, didScan: (Milliseconds) -> Void = { _ in }
+    ) async throws -> ConsistencyPass {
         try witness.requireVersion()
         if trustsOwnCopy {
             // A majority's quarantine stands while another copy may exist.
@@ -55,13 +59,16 @@ package struct ReplicaComparer: Sendable {
             let members: [Member] = tally.membership.members.filter {
                 bytesPerSecond != nil || !pass.silent.contains($0.id)
             }
-            let responses: [(ReplicaID, ReplicaDigest?)] = await members.concurrentMap {
+            let start = node.runtime.now
+            let responses: [(id: ReplicaID, digest: ReplicaDigest?, time: Milliseconds)] = await members.concurrentMap {
                 let response: ReplicaDigest? = await digest(request, of: $0)
-                return ($0.id, response)
+                return ($0.id, response, node.runtime.now - start)
             }
-            for (id, digest) in responses {
-                tally.digests[id] = digest
-            }
+            for response in responses { tally.digests[response.id] = response.digest }
+            // A response below 1 MB/s has waited for something other than its scan.
+            let times = responses.compactMap { _, digest, time in digest.map { min(time, UInt64($0.bytesRead) / 1_000) }
+            }.sorted()
+            if !times.isEmpty { didScan(times[(times.count - 1) / 2]) }
             try Task.checkCancellation()
             await report(pass.record(tally, at: request.index), at: request.index, in: tally.membership)
             if let bytesPerSecond, let bytes = tally.digests.values.map(\.bytesRead).max() {
