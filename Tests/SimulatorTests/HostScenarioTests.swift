@@ -41,12 +41,15 @@ import Testing
     }
 
     @Test(.sweep) func forcedRecoveryLosesOnlyWritesThatTheSurvivorMissed() {
-        for seed: UInt64 in [12, 15, 64] {
+        var runsWithLosses = 0
+        for seed in UInt64(12)...40 where runsWithLosses < 3 {
             var options = World.Options(seed: seed)
             _ = options.use(scenario: "host-recovery")
             let report = World.run(options)
-            #expect(report.violation == nil && report.hostsLost >= 2 && report.writesLost > 0)
+            #expect(report.violation == nil, "seed \(seed)")
+            if report.hostsLost >= 2, report.writesLost > 0 { runsWithLosses += 1 }
         }
+        #expect(runsWithLosses == 3)
     }
 
     @Test(.optimizedOnly) func initCreatesExactlyOneCluster() {

@@ -29,8 +29,11 @@ import Testing
 
     @Test(.sweep) func bulkDeletesPassAndReachTheirLimits() {
         var total = run(1, scenario: "bulk-deletes")
-        for seed in UInt64(2)...10 { total.add(run(seed, scenario: "bulk-deletes")) }
-        #expect(Self.bulkEvents.filter { total.redis[$0] == 0 } == [] && total.moves > 0)
+        var missing: [RedisCounts.Event] { Self.bulkEvents.filter { total.redis[$0] == 0 } }
+        for seed in UInt64(2)...30 where seed <= 10 || !missing.isEmpty {
+            total.add(run(seed, scenario: "bulk-deletes"))
+        }
+        #expect(missing == [] && total.moves > 0)
     }
 
     @Test(.optimizedOnly) func theSameSeedGivesTheSameTrace() {

@@ -34,6 +34,8 @@ final class SimulatedRaft: RaftReplica, @unchecked Sendable {
 
     /// An error that no injected fault explains fails the run.
     func noteDamage(_ error: EngineError) {
+        // A scan or an export fails, and is retried, if its family is garbage-collected meanwhile.
+        if case .familyMissing(let family) = error, !shell.families.values.contains(family) { return }
         if !error.isForWantOfRoom { scheduler.emit { try $0.noticeDamage($1, error) } }
     }
 
