@@ -115,6 +115,9 @@ extension World {
         guard hasSilentDamage(nodes[node].group), !silentDamage.affects(node), now > silentDamage.trustedAt + 500,
             groups[nodes[node].group].nodes.contains(where: hasDispute), let process = nodes[node].process
         else { return }
+        // A replica that needs a snapshot cannot run the check. The operator picks one only during the faults.
+        let firstIndex = leader(of: nodes[node].group).flatMap { nodes[$0].shell?.driver.core.firstIndex } ?? 0
+        if isHealed, process.raft.shell.driver.core.lastPosition.index + 1 < firstIndex { return }
         silentDamage.trustedAt = now
         note(node, "is trusted by the operator")
         process.scheduler.spawn { _ = try await process.moves?.source.comparer.check(trustsOwnCopy: true) }
