@@ -15,6 +15,8 @@ public struct GroupCopy: Sendable {
     public var header: [UInt8]
     /// JSON, one for each family.
     public var manifests: [[UInt8]]
+    /// Set instead of the manifests while the node still produces the files.
+    package var outline: (families: Int, estimatedBytes: UInt64)?
 
     /// Whose state it is.
     public struct Source: Sendable {
@@ -35,13 +37,19 @@ public final class ExportClient: Sendable {
     /// A node that sends nothing for so long counts as gone.
     private let idleMax: Duration
     private let connections: ConnectionPool
+    private let streams: Bool
     private var liveness: Liveness { Liveness(connections: connections) }
 
     public convenience init(idleMax: Duration = .seconds(15)) { self.init(idleMax: idleMax, security: .plaintext) }
 
     /// Connects with TLS and credentials.
-    public init(idleMax: Duration = .seconds(15), security: ClientSecurity) {
-        self.idleMax = idleMax
+    public convenience init(idleMax: Duration = .seconds(15), security: ClientSecurity) {
+        self.init(idleMax: idleMax, security: security, streams: false)
+    }
+
+    /// - Parameter streams: copies may have an outline. Read their files in order, and then call `finish`.
+    package init(idleMax: Duration = .seconds(15), security: ClientSecurity, streams: Bool) {
+        (self.idleMax, self.streams) = (idleMax, streams)
         connections = ConnectionPool(security: security.outgoing)
     }
 
@@ -94,6 +102,7 @@ public final class ExportClient: Sendable {
         request.clusterID = Data(clusterID)
         request.gid = gid.rawValue
         request.copy.fromLeader = fromLeader
+        request.receivers = streams ? 1 : 0
         guard let endpoint = Address(toCall: address) else { throw Self.noAddress(address) }
         let peer = try peer(address)
         // One that hangs is not waited for: others may lead by now.
@@ -104,7 +113,23 @@ public final class ExportClient: Sendable {
             address: address, gid: gid, id: export.id,
             source: GroupCopy.Source(id: export.source.id, engine: export.source.engine, leads: export.source.leads),
             header: Array(export.header),
-            manifests: export.manifests.map { Array($0) })
+            manifests: export.manifests.map { Array($0) },
+            outline: export.hasOutline ? (Int(export.outline.families), export.outline.estimatedBytes) : nil)
+    }
+
+    /// Waits for the manifests, which the node's group has confirmed.
+    package func finish(_ copy: GroupCopy) async throws(ClientError) -> GroupCopy {
+        guard let endpoint = Address(toCall: copy.address) else { throw Self.noAddress(copy.address) }
+        var request = Flotilla_V1_FinishExportRequest()
+        (request.gid, request.id) = (copy.gid.rawValue, copy.id)
+        do {
+            let export = try await liveness.whileAlive(endpoint) { [self, request] in
+                try await peer(copy.address).finishExport(request, options: .flotilla(timeout: Self.openTimeout))
+            }
+            var copy = copy
+            (copy.manifests, copy.outline) = (export.manifests.map { Array($0) }, nil)
+            return copy
+        } catch { throw Self.failure(error, at: copy.address) }
     }
 
     private func peer(_ address: String) throws -> Flotilla_V1_Peer.Client<Connection.Transport> {

@@ -6,7 +6,7 @@ internal import Synchronization
 /// a batch takes a tenth of a slice's time, and each one would wait for a whole slice.
 final class LoadPace: Sendable {
     private static let sliceBytesAlone = 2 << 20
-    private static let sliceBytesShared = 512 << 10
+    static let sliceBytesShared = 512 << 10
     /// So long after a batch another one is expected.
     private static let quietMin: Duration = .milliseconds(100)
 
@@ -18,8 +18,8 @@ final class LoadPace: Sendable {
 
     var isShared: Bool { writtenAt.withLock { $0.map { .now < $0 + Self.quietMin } } ?? false }
 
-    /// Whether so many bytes are enough for one turn.
-    func isSlice(_ bytes: Int) -> Bool { bytes >= Self.sliceBytesAlone || bytes >= Self.sliceBytesShared && isShared }
+    /// The size of the next slice.
+    var sliceBytes: Int { isShared ? Self.sliceBytesShared : Self.sliceBytesAlone }
 
     /// Does a slice, and rests. The caller holds no lock.
     func slice(_ body: () throws(EngineError) -> Void) throws(EngineError) {

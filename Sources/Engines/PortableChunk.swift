@@ -111,13 +111,7 @@ public struct ChunkBuilder: Sendable {
     /// The finished chunk; the builder begins a new one.
     public mutating func finish() -> [UInt8] {
         var chunk = Array(room[..<byteCount])
-        let crc = chunk.withUnsafeBytes { crc32c(UnsafeRawBufferPointer(rebasing: $0[PortableChunk.headerBytes...])) }
-        func store(_ value: UInt32, at offset: Int) {
-            withUnsafeBytes(of: value.littleEndian) { for (at, byte) in $0.enumerated() { chunk[offset + at] = byte } }
-        }
-        store(count, at: 4)
-        store(UInt32(chunk.count - PortableChunk.headerBytes), at: 8)
-        store(crc, at: 12)
+        ExportBatch.seal(&chunk, rowCount: count)
         if room.count > Self.keptBytesMax { room = Self.emptyHeader }
         byteCount = PortableChunk.headerBytes
         count = 0

@@ -4,10 +4,10 @@
     internal import Darwin
 #endif
 
-/// An engine's bulk loader. One thread passes it the rows of an empty family in key order.
+/// An engine's bulk loader. It receives the rows of an empty family in key order, from one thread at a time.
 public protocol FamilyLoader: AnyObject {
     func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError)
-    /// All records have come and are what the manifest says: makes them durable.
+    /// Makes all rows readable and durable.
     func finish() throws(EngineError)
     /// Leaves the family empty.
     func abandon()
@@ -42,7 +42,7 @@ struct FamilyTally {
         return true
     }
 
-    private var lastKey: [UInt8] { Array(last[..<lastCount]) }
+    var lastKey: [UInt8] { Array(last[..<lastCount]) }
 
     func manifest(_ format: String, _ files: [FamilyManifest.File]) -> FamilyManifest {
         FamilyManifest(
@@ -62,9 +62,6 @@ struct FamilyTally {
 
 /// Export and import of a family as portable chunks, one to a file: what every engine can do.
 public enum PortableExport {
-    /// A file holds about this much; a record larger than that has a file to itself.
-    static let chunkBytesMax = 1 << 20
-
     /// Writes the family into `directory` in ``ChunkFormat/portable``.
     public static func write(_ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String)
         throws(EngineError) -> FamilyManifest
@@ -77,41 +74,14 @@ public enum PortableExport {
         _ family: FamilyID, from snapshot: any ReadSnapshot, to directory: String, beside pace: LoadPace
     ) throws(EngineError) -> FamilyManifest {
         let needsSync = pace.exportSyncRule()
-        return try split(family, of: snapshot) { (chunk) throws(EngineError) in
-            try writeFile("\(directory)/\(chunk.name)", chunk.bytes, sync: needsSync(chunk.rowBytesSoFar))
+        let exporter = try FamilyExporter(family, in: snapshot, ChunkEncoder())
+        var (count, bytes) = (0, UInt64(0))
+        while let chunk = try exporter.next() {
+            bytes += UInt64(chunk.count)
+            try writeFile("\(directory)/\(FamilyExporter.fileName(count))", chunk, sync: needsSync(bytes))
+            count += 1
         }
-    }
-
-    package typealias Chunk = (name: String, bytes: [UInt8], firstKey: [UInt8], rowBytesSoFar: UInt64)
-
-    /// Passes the family's chunks to `take`, in order.
-    package static func split(
-        _ family: FamilyID, of snapshot: any ReadSnapshot, _ take: (Chunk) throws(EngineError) -> Void
-    ) throws(EngineError) -> FamilyManifest {
-        var tally = FamilyTally()
-        var files: [FamilyManifest.File] = []
-        var firstKey: [UInt8] = []
-        var builder = ChunkBuilder()
-        func finishFile() throws(EngineError) {
-            guard !builder.isEmpty else { return }
-            let bytes = builder.finish()
-            let name = "\(files.count).chunk"
-            try take((name, bytes, firstKey, tally.bytes))
-            files.append(.init(name: name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes)))
-        }
-        let cursor = try snapshot.cursor(family, lower: [], upper: nil, reverse: false)
-        while true {
-            let isInOrder = try cursor.next { key, value in
-                if builder.isEmpty { firstKey = Array(key) }
-                builder.add(key: key, value: value)
-                return tally.add(key: key, value: value)
-            }
-            guard let isInOrder else { break }
-            guard isInOrder else { throw .corruption(place: "\(family): keys out of order") }
-            if builder.byteCount >= chunkBytesMax { try finishFile() }
-        }
-        try finishFile()
-        return tally.manifest(ChunkFormat.portable, files)
+        return exporter.manifest(format: ChunkFormat.portable)
     }
 
     /// Each file is verified before the first of its records is loaded, and the whole after the last; a family that
@@ -119,20 +89,11 @@ public enum PortableExport {
     public static func load(
         _ manifest: FamilyManifest, from directory: String, with loader: any FamilyLoader
     ) throws(EngineError) {
-        try load(manifest, from: directory, with: loader) { (path) throws(EngineError) in
-            try readFile(path, limit: EngineLimits.valueBytesMax + (4 << 20))
-        }
-    }
-
-    package static func load(
-        _ manifest: FamilyManifest, from directory: String, with loader: any FamilyLoader,
-        read: (_ path: String) throws(EngineError) -> [UInt8]
-    ) throws(EngineError) {
         var tally = FamilyTally()
         do throws(EngineError) {
             for file in manifest.files {
                 let path = try ExportFile.path(file, in: directory)
-                let bytes = try read(path)
+                let bytes = try readFile(path, limit: ExportBatch.bytesMax)
                 guard bytes.count == Int(file.bytes), crc32c(bytes) == file.crc32c else {
                     throw .corruption(place: path)
                 }
@@ -198,16 +159,12 @@ package enum ExportFile {
         return paths
     }
 
-    /// Manifest and files are what their writer has made.
-    package static func areWhole(_ manifest: FamilyManifest, in directory: String) -> Bool {
-        (try? manifest.verifySeal(directory)) != nil && (try? verified(manifest, in: directory)) != nil
-    }
-
     private static func checksum(_ path: String) throws(EngineError) -> (bytes: UInt64, crc32c: UInt32) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .io(place: "opening \(path)", errno: errno) }
         defer { close(descriptor) }
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
+        // The buffer fits into the CPU's cache.
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 128 << 10, alignment: 4096)
         defer { buffer.deallocate() }
         var total: UInt64 = 0
         var crc: UInt32 = 0

@@ -19,7 +19,15 @@ extension StorageEngine {
 
     public func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError) {
         try checkLoadable(manifest, from: directory, into: family)
-        try PortableExport.load(manifest, from: directory, with: BatchLoader(self, family))
+        try PortableExport.load(manifest, from: directory, with: loader(for: family))
+    }
+
+    public func loader(for family: FamilyID) throws(EngineError) -> any FamilyLoader { BatchLoader(self, family) }
+
+    /// Empties a family after a failed load. If this fails, the family is still unmapped, and the next start drops it.
+    func recreateFamily(_ family: FamilyID) {
+        try? dropFamily(family)
+        try? createFamily(family)
     }
 
     public func checkpoint(to directory: String) throws(EngineError) {
@@ -49,35 +57,5 @@ extension StorageEngine {
         // Throws if the engine is closed.
         _ = try families()
         return EngineStatistics(storageBytes: directory.map { directoryBytes($0) } ?? 0, isStalled: false)
-    }
-}
-
-/// Loads a family through ordinary write batches.
-package final class BatchLoader: FamilyLoader {
-    private static let batchBytes: Int = 512 << 10
-
-    private let engine: any StorageEngine
-    private let family: FamilyID
-    var batch: WriteBatch = WriteBatch()
-
-    package init(_ engine: any StorageEngine, _ family: FamilyID) { (self.engine, self.family) = (engine, family) }
-
-    package func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
-        batch.put(family, key: key, value: value)
-        try writeIfFull()
-    }
-
-    func writeIfFull() throws(EngineError) {
-        guard batch.byteCount >= Self.batchBytes else { return }
-        try engine.write(batch, durability: .buffered)
-        batch.removeAll()
-    }
-
-    package func finish() throws(EngineError) { try engine.write(batch, durability: .synced) }
-
-    /// If this fails, the family is still unmapped, and the next start drops it.
-    package func abandon() {
-        try? engine.dropFamily(family)
-        try? engine.createFamily(family)
     }
 }

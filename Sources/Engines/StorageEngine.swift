@@ -53,8 +53,13 @@ public protocol StorageEngine: AnyObject, Sendable {
     /// Loads exported files into an existing empty family. Durable when it returns. It may consume native files.
     ///
     /// Throws `corruption` if counts, checksums or the content hash differ, and leaves the family empty after any error.
-    /// A crash may leave a part of the rows. Writes to other families continue meanwhile. The default writes ordinary batches.
+    /// A crash may leave a part of the rows. Writes to other families continue meanwhile. The default uses `loader`.
     func ingest(_ manifest: FamilyManifest, from directory: String, into family: FamilyID) throws(EngineError)
+    /// A bulk loader for an existing empty family. Migrations, Raft snapshots and repairs use it.
+    ///
+    /// Snapshots may see rows before `finish`, but only all rows up to some key. The loader holds no lock between calls,
+    /// and may be released at any point. The default writes ordinary batches.
+    func loader(for family: FamilyID) throws(EngineError) -> any FamilyLoader
 
     /// Copies the engine into a new `directory`, with every write that has returned. Durable when it returns.
     ///

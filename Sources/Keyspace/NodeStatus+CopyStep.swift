@@ -1,7 +1,20 @@
 extension NodeStatus {
+    /// The progress of an incoming Raft snapshot or repair.
+    package struct Rebuild: Sendable, Equatable, Encodable {
+        package var copiedBytes: UInt64
+        /// An estimate.
+        package var totalBytes: UInt64
+        package var bytesPerSecond: UInt64
+
+        package init(copiedBytes: UInt64, totalBytes: UInt64, bytesPerSecond: UInt64) {
+            (self.copiedBytes, self.bytesPerSecond) = (copiedBytes, bytesPerSecond)
+            self.totalBytes = max(totalBytes, copiedBytes)
+        }
+    }
+
     /// One node's progress with the first copy of a migrating shard.
     package struct CopyStep: Sendable, Equatable {
-        /// In order. The source exports, and each target replica does the rest. The raw value is sent.
+        /// Only nodes of release 0.3.0 report other steps than `transferring`. The raw value is sent.
         package enum Kind: Int, CaseIterable, Sendable {
             case exporting = 1
             case transferring, loading, verifying
@@ -11,7 +24,7 @@ extension NodeStatus {
         package var epoch: UInt64
         package var kind: Kind
         package var doneBytes: UInt64
-        /// An estimate while exporting.
+        /// An estimate.
         package var totalBytes: UInt64
 
         package init(shard: ShardID, epoch: UInt64, kind: Kind, doneBytes: UInt64, totalBytes: UInt64) {

@@ -181,6 +181,7 @@ public struct NodeStatus: Sendable, Equatable {
     public var hotKeys: [HotKey] = []
     public var transfers: [Transfer] = []
     package var copySteps: [CopyStep] = []
+    package var rebuild: Rebuild?
     /// Bytes of snapshots and shards that it has transferred or verified. A change shows that a transfer advances.
     package var transferredBytes: UInt64 = 0
     /// Of a leader: shards that its group brings home, and those that have arrived lately, the last one first.

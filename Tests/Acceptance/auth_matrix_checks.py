@@ -36,7 +36,7 @@ RPCS = [
         ADMIN,
         "SetMovePriority "
         "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
-        "RebuildMap Check ReadControllerState ReadExport CloseExport TransferLeader Compact",
+        "RebuildMap Check ReadControllerState ReadExport FinishExport CloseExport TransferLeader Compact",
     ),
 ]
 

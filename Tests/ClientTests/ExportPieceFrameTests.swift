@@ -6,10 +6,7 @@ import Wire
 @Suite struct ExportPieceFrameTests {
     @Test(arguments: [1, 127, 128, 20_000]) func matchesTheGeneratedMessage(count: Int) throws {
         let data = (0..<count).map { UInt8(truncatingIfNeeded: $0) }
-        let frame = ExportPieceFrame(capacity: 20_000) { buffer in
-            buffer.copyBytes(from: data)
-            return count
-        }
+        let frame = ExportPieceFrame(data: data[...])
         var message = Flotilla_V1_ExportPiece()
         message.data = Data(data)
         #expect(try frame.encoded == message.serializedBytes() && Array(frame.data) == data)

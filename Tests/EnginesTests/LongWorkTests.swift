@@ -52,25 +52,4 @@ import Testing
         #expect(!GradualRemoval.mayHold(1, beside: 7 << 30))
         #expect(!GradualRemoval.mayHold(20 << 30, beside: 9 << 30))
     }
-
-    @Test(arguments: EngineName.durable) func anExportEndsWhenItsDiskBecomesShortOfRoom(kind: EngineName) throws {
-        try withTemporaryDirectory { directory in
-            let (engine, family) = (try kind.open(directory), FamilyID(2))
-            try engine.createFamily(family)
-            var batch = WriteBatch()
-            for key in UInt8(1)...3 { batch.put(family, key: [key], value: [UInt8](repeating: key, count: 600_000)) }
-            try engine.write(batch, durability: .synced)
-            let watched = WatchedSnapshot(try engine.snapshot()) { (_, _) throws(EngineError) in
-                throw .noSpace(place: "here")
-            }
-            for format in engine.capabilities.formats {
-                #expect(throws: EngineError.noSpace(place: "here")) {
-                    try withTemporaryDirectory { try engine.export(family, from: watched, format: format, to: $0) }
-                }
-            }
-            watched.close()
-            try engine.write(batch, durability: .synced)
-            try engine.close()
-        }
-    }
 }

@@ -18,6 +18,7 @@ import Testing
             var offsets: [UInt64] = []
             var damages = false
             var lost = false
+            var isProducing = false
         }
 
         let role = "group"
@@ -56,6 +57,13 @@ import Testing
                 ).encoded
         }
 
+        var outline: (families: Int, estimatedBytes: UInt64)? { state.withLock { $0.isProducing ? (2, 1) : nil } }
+
+        func finished() -> Line {
+            state.withLock { $0.isProducing = false }
+            return self
+        }
+
         func read(family: Int, file: Int, offset: UInt64, length: UInt64) async throws -> [UInt8] {
             let (breaks, damages, lost) = state.withLock { state -> (Int?, Bool, Bool) in
                 state.calls += 1
@@ -63,6 +71,7 @@ import Testing
                 return (state.breaks[state.calls], state.damages, state.lost)
             }
             if lost { throw ExportLost("the export is gone") }
+            if file == manifests[family].files.count { return [] }
             let path = "\(directory)/\(family)/\(manifests[family].files[file].name)"
             var bytes = try Array(Data(contentsOf: URL(fileURLWithPath: path)))
             if damages { bytes[bytes.count / 2] ^= 1 }
@@ -127,6 +136,18 @@ import Testing
                     try Data(contentsOf: URL(fileURLWithPath: "\(out)/group-7/\(number)/\(file.name)"))
                         == Data(contentsOf: URL(fileURLWithPath: "\(line.directory)/\(number)/\(file.name)")))
             }
+        }
+    }
+
+    @Test(arguments: [[:], [1: 0], [2: 100], [4: 0], [5: 3]])
+    func streamedFilesAreKeptWhenTheConnectionBreaks(breaks: [Int: Int]) async throws {
+        try await with { root, line in
+            line.state.withLock { ($0.isProducing, $0.breaks) = (true, breaks) }
+            let progress = try await save(line, to: "\(root)/out")
+            try expectSame("\(root)/out", line)
+            #expect(progress.bytesPulled == line.manifests.reduce(0) { $0 + $1.fileBytes })
+            // Only a stream reads the end of each family.
+            if breaks.isEmpty { #expect(line.state.withLock(\.calls) == line.manifests.flatMap(\.files).count + 2) }
         }
     }
 

@@ -338,16 +338,6 @@ import Testing
         #expect(code(call.heard(.rejected, &desk)) == .failedPrecondition)
     }
 
-    @Test func onlyWhatTheSourceSentIsTaken() {
-        let call = StageCall(order)
-        var sum = hashes.user
-        sum.add(hashes.session)
-        #expect(call.refusal(ofLoaded: hashes, sent: sum.description) == nil)
-        #expect(call.refusal(ofLoaded: others, sent: sum.description) != nil)
-        #expect(call.refusal(ofLoaded: hashes, sent: nil) != nil, "nothing was sent")
-        #expect(call.refusal(ofLoaded: ShardHashes(), sent: nil) == nil)
-    }
-
     private func order(_ goal: StageOrder.Goal) -> StageOrder {
         StageOrder(shard: shard, goal: goal, source: Party(clusterID: [1], gid: 1, identity: []), addresses: ["a"])
     }

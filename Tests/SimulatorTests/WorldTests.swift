@@ -62,7 +62,7 @@ import Testing
         var total = Self.checkedRun(46)
         var counts: [Int] {
             [
-                total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.inherited,
+                total.forced, total.fromFellows, total.groupsLost, total.writesLost, total.curbed, total.spilledExports,
                 total.snapshotRepairs, total.splitEntries,
             ]
         }

@@ -332,7 +332,15 @@
             throws(EngineError)
         {
             try checkLoadable(manifest, from: directory, into: family)
-            try PortableExport.load(manifest, from: directory, with: LMDBLoader(self, family))
+            try PortableExport.load(manifest, from: directory, with: loader(for: family))
+        }
+
+        /// It uses `MDB_APPEND`, which fills page after page.
+        public func loader(for family: FamilyID) -> any FamilyLoader {
+            BatchLoader(self, family, pace: loadPace) { [self] (rows, isLast) throws(EngineError) in
+                if isLast { return try append(rows, to: family, isLast: true) }
+                try loadPace.slice { () throws(EngineError) in try append(rows, to: family, isLast: false) }
+            }
         }
 
         /// Rows that come after all that the family holds, in one transaction.
@@ -450,37 +458,6 @@
             defer { state.withLock { $0.environment = nil } }
             guard !isReadOnly, state.withLock({ $0.poison }) == nil else { return }
             try compact()
-        }
-    }
-
-    /// Loads sorted rows at the end of a family: MDB_APPEND fills page after page without a search.
-    private final class LMDBLoader: FamilyLoader {
-        private let engine: LMDBEngine
-        private let family: FamilyID
-        private var slice = WriteBatch()
-
-        init(_ engine: LMDBEngine, _ family: FamilyID) {
-            self.engine = engine
-            self.family = family
-        }
-
-        func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
-            slice.put(family, key: key, value: value)
-            guard engine.loadPace.isSlice(slice.byteCount) else { return }
-            try engine.loadPace.slice { () throws(EngineError) in try engine.append(slice, to: family, isLast: false) }
-            slice.removeAll()
-        }
-
-        func finish() throws(EngineError) { try engine.append(slice, to: family, isLast: true) }
-
-        /// The rows go as those of any dropped family do.
-        func abandon() {
-            do throws(EngineError) {
-                try engine.dropFamily(family)
-                try engine.createFamily(family)
-            } catch {
-                // Poisoned or closed: the family is mapped nowhere and goes at the next start.
-            }
         }
     }
 #endif

@@ -4,7 +4,7 @@
     package import Synchronization
 
     /// RocksDB under the engine protocol: one database, one real column family for each family.
-    public final class RocksDBEngine: StorageEngine, CompactableEngine, DamageTrackingEngine {
+    public final class RocksDBEngine: StorageEngine, NativeBatchEngine, CompactableEngine, DamageTrackingEngine {
         private struct State {
             var database: RocksDatabase?
             var families: FamilyMap<RocksFamily> = FamilyMap()
@@ -332,9 +332,7 @@
             guard let handle = try opened().1[family] else { throw .familyMissing(family) }
             if manifest.format == ChunkFormat.portable {
                 // The files may be somebody else's, as those of a backup are: nothing is written beside them.
-                let place = "\(path)/\(Self.loadingPrefix)\(family.rawValue)"
-                removeTree(place, itself: true)
-                try makeDirectories(place)
+                let place = try makeLoadingDirectory()
                 defer { removeTree(place, itself: true) }
                 // Verified as a whole before RocksDB sees a byte of it.
                 let tables = RocksTables(directory: place, options: try opened().0.options) {
@@ -345,6 +343,29 @@
             }
             // The files are what the exporter wrote when it made the manifest, and RocksDB checks each block that it reads.
             try take(try ExportFile.verified(manifest, in: directory), into: handle)
+        }
+
+        public func loader(for family: FamilyID) throws(EngineError) -> any FamilyLoader {
+            try RocksDBLoader(self, family)
+        }
+
+        package var batchFormat: String { "rocksdb-batches-1" }
+
+        package func nativeEncoder() throws(EngineError) -> any BatchEncoder {
+            RocksDBBatchEncoder(options: try opened().0.options)
+        }
+
+        package func nativeImporter(for family: FamilyID) throws(EngineError) -> any BatchImporter {
+            RocksDBBatchImporter(directory: try makeLoadingDirectory()) { [self] (table) throws(EngineError) in
+                guard let handle = try opened().1[family] else { throw .familyMissing(family) }
+                try take([table], into: handle)
+            }
+        }
+
+        private func makeLoadingDirectory() throws(EngineError) -> String {
+            let directory = "\(path)/\(Self.loadingPrefix)\(UInt64.random(in: 0 ... .max))"
+            try makeDirectories(directory, isPassing: true)
+            return directory
         }
 
         /// Moves table files into the family, all of them or none.

@@ -118,11 +118,11 @@
         private let upper: [UInt8]?
         private let reverse: Bool
         private let contents: CursorContents
-        private(set) var valueBytesRead = 0
+        @exclusivity(unchecked) private(set) var valueBytesRead = 0
         /// RocksDB keeps pointers to both bounds.
         private let bounds: UnsafeMutableRawBufferPointer
-        private var isPositioned: Bool = false
-        private var isFinished: Bool
+        @exclusivity(unchecked) private var isPositioned: Bool = false
+        @exclusivity(unchecked) private var isFinished: Bool
 
         init(
             _ family: RocksFamily, database: RocksDatabase, snapshot: OpaquePointer, owner: RocksSnapshot,
@@ -174,9 +174,15 @@
         func next<Result>(
             _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Result
         ) throws(EngineError) -> Result? {
+            guard let row = try nextRow() else { return nil }
+            defer { extendLifetime(self) }
+            return body(row.key, row.value)
+        }
+
+        private func nextRow() throws(EngineError) -> (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? {
             while let key = try advance() {
                 if checksEachRow, try !isLive(key) { continue }
-                return body(key, value())
+                return (key, value())
             }
             return nil
         }

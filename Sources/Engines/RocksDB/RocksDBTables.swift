@@ -1,6 +1,4 @@
 #if RocksDB
-    internal import FlotillaCRocksDB
-
     /// Writes sorted records into RocksDB table files: RocksDB's own form of a family in motion, and its fastest way
     /// to take one in.
     final class RocksTables: FamilyLoader {
@@ -8,53 +6,38 @@
         private static let fileBytesMax: UInt64 = 64 << 20
 
         private let directory: String
-        private let writer: OpaquePointer
-        private let environment: OpaquePointer
-        private let options: OpaquePointer
+        private let writer: RocksDBTableWriter
+        private let needsSync: (_ bytesSoFar: UInt64) -> Bool
         private let take: ([String]) throws(EngineError) -> Void
-        private let sink: RocksDBTableSink
+        private var file: ChecksummedFile?
         private var files: [FamilyManifest.File] = []
 
         /// `take` gets the finished files.
         init(
-            directory: String, options: OpaquePointer, needsSync: @escaping RocksDBTableSink.SyncRule = { _ in true },
+            directory: String, options: OpaquePointer, needsSync: @escaping (UInt64) -> Bool = { _ in true },
             take: @escaping ([String]) throws(EngineError) -> Void
         ) {
-            self.directory = directory
-            self.take = take
-            environment = rocksMade(rocksdb_envoptions_create())
-            self.options = RocksOptions.forTablesInMotion(options)
-            sink = RocksDBTableSink(for: self.options, needsSync: needsSync)
-            writer = rocksMade(rocksdb_sstfilewriter_create(environment, self.options))
-        }
-
-        deinit {
-            sink.file = nil
-            rocksdb_sstfilewriter_destroy(writer)
-            rocksdb_options_destroy(options)
-            rocksdb_envoptions_destroy(environment)
-        }
-
-        private func call(_ body: (UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>) -> Void) throws(EngineError) {
-            do throws(EngineError) { try rocksCall(directory, body) } catch { throw sink.failure ?? error }
-            if let failure = sink.failure { throw failure }
+            (self.directory, self.needsSync, self.take) = (directory, needsSync, take)
+            writer = RocksDBTableWriter(options)
         }
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
-            if sink.file == nil {
-                let name = "\(files.count).sst"
-                try call { rocksdb_sstfilewriter_open(writer, "\(directory)/\(name)", $0) }
-                sink.file = try ChecksummedFile(name, in: directory)
+            if file == nil {
+                let table = try ChecksummedFile("\(files.count).sst", in: directory)
+                let earlierBytes = files.reduce(0) { $0 + $1.bytes }
+                try writer.beginTable { [needsSync] (bytes) throws(EngineError) in
+                    try table.append(bytes, sync: needsSync(earlierBytes + table.entry.bytes + UInt64(bytes.count)))
+                }
+                file = table
             }
-            try call { rocksdb_sstfilewriter_put(writer, key.chars, key.count, value.chars, value.count, $0) }
-            if sink.file?.entry.bytes ?? 0 >= Self.fileBytesMax { try finishFile() }
+            try writer.add(key: key, value: value)
+            if writer.writtenBytes >= Self.fileBytesMax { try finishFile() }
         }
 
         private func finishFile() throws(EngineError) {
-            guard let file = sink.file else { return }
-            try call { rocksdb_sstfilewriter_finish(writer, $0) }
-            files.append(file.entry)
-            sink.file = nil
+            guard let table = file.take() else { return }
+            try writer.finishTable()
+            files.append(table.entry)
         }
 
         func finish() throws(EngineError) {

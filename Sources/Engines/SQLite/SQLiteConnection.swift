@@ -39,7 +39,8 @@
                 case .deleteToEnd: "DELETE FROM \(table) WHERE k >= ?1"
                 case .get: "SELECT v, c FROM \(table) WHERE k = ?1"
                 case .has: "SELECT 1 FROM \(table) WHERE k = ?1"
-                case .load: "INSERT OR REPLACE INTO \(table) SELECT k, v, c FROM \(SQLiteFeed.table)"
+                // FAIL needs no statement journal. The caller rolls back the whole transaction.
+                case .load: "INSERT OR FAIL INTO \(table) SELECT k, v, c FROM \(SQLiteFeed.table)"
                 }
             }
         }

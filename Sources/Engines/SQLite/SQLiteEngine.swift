@@ -465,11 +465,18 @@
             throws(EngineError)
         {
             try checkLoadable(manifest, from: directory, into: family)
-            let loader = SQLiteLoader(self, family)
+            let loader = loader(for: family)
             if manifest.format == ChunkFormat.portable {
                 try PortableExport.load(manifest, from: directory, with: loader)
             } else {
                 try SQLiteExport.load(manifest, from: directory, with: loader)
+            }
+        }
+
+        /// It inserts each slice with one statement.
+        public func loader(for family: FamilyID) -> any FamilyLoader {
+            BatchLoader(self, family, pace: loadPace) { [self] (rows, isLast) throws(EngineError) in
+                if isLast { try load(family, rows, synced: true) } else { try loadSlice(family, rows) }
             }
         }
 

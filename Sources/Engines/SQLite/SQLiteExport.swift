@@ -113,7 +113,7 @@
 
     /// The puts of a batch, one after another.
     final class SQLiteSlice: SQLiteRowSource {
-        private var operations: ArraySlice<WriteBatch.Operation>
+        @exclusivity(unchecked) private var operations: ArraySlice<WriteBatch.Operation>
         private let bytes: UnsafeRawBufferPointer
 
         /// - Parameter bytes: of the keys and values; they outlive this.
@@ -128,39 +128,6 @@
             return SQLiteRow(
                 key: UnsafeRawBufferPointer(rebasing: bytes[put.offset..<valueStart]),
                 value: UnsafeRawBufferPointer(rebasing: bytes[valueStart..<valueStart + put.valueCount]))
-        }
-    }
-
-    /// Loads sorted rows slice by slice, so that other writers get their turn between them.
-    final class SQLiteLoader: FamilyLoader {
-        private let engine: SQLiteEngine
-        private let family: FamilyID
-        private var slice = WriteBatch()
-
-        init(_ engine: SQLiteEngine, _ family: FamilyID) {
-            self.engine = engine
-            self.family = family
-        }
-
-        func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
-            slice.put(family, key: key, value: value)
-            guard engine.loadPace.isSlice(slice.byteCount) else { return }
-            try engine.loadSlice(family, slice)
-            slice.removeAll()
-        }
-
-        func finish() throws(EngineError) {
-            try engine.load(family, slice, synced: true)
-        }
-
-        /// The rows go as those of any dropped family do.
-        func abandon() {
-            do throws(EngineError) {
-                try engine.dropFamily(family)
-                try engine.createFamily(family)
-            } catch {
-                // Poisoned or closed: the family is mapped nowhere and goes at the next start.
-            }
         }
     }
 #endif

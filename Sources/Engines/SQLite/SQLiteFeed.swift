@@ -29,8 +29,8 @@
         /// The virtual table, with the columns `k`, `v` and `c` of a family's table.
         static let table = "feed"
 
-        private var source: (any SQLiteRowSource)?
-        private var row: SQLiteRow?
+        @exclusivity(unchecked) private var source: (any SQLiteRowSource)?
+        @exclusivity(unchecked) private var row: SQLiteRow?
         private var failure: EngineError?
 
         /// Makes the table known to a connection, which must not outlive the feed.

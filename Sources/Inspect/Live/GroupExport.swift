@@ -17,6 +17,11 @@ public protocol GroupExport: Sendable {
     var header: [UInt8] { get }
     /// One for each family of the header, in portable chunks.
     var manifests: [FamilyManifest] { get }
+    /// Set instead of the manifests while the node still produces the files. A read after a family's last one is empty.
+    var outline: (families: Int, estimatedBytes: UInt64)? { get }
+
+    /// Waits for the manifests of an export that has an outline.
+    func finished() async throws -> Self
 
     /// At least one byte of a file from `offset` on, and at most `length`. Whatever is thrown is taken for a broken
     /// connection, except an `ExportLost`, an `EngineError` and a cancellation.
@@ -55,8 +60,9 @@ public struct ArchivePull {
     static let pause: Duration = .milliseconds(250)
     /// Without a byte of progress for so long, the node has forgotten the export.
     static let silenceMax: Duration = .seconds(60)
-    /// A chunk ends with the record that fills it.
-    static let fileBytesMax = UInt64(EngineLimits.valueBytesMax + (4 << 20))
+    static let fileBytesMax: UInt64 = UInt64(ExportBatch.bytesMax)
+    /// With less free space, the exact size is checked first.
+    private static let streamingFreeBytesMin: UInt64 = 1 << 30
 
     /// What the pull needs of the world.
     public struct Surroundings: Sendable {
@@ -116,6 +122,9 @@ public struct ArchivePull {
 
     private mutating func bring(_ export: some GroupExport) async throws {
         let title = export.role == "controller" ? "the controller" : "group \(export.gid)"
+        (progress.stage, progress.bytes) = (title, 0)
+        let streamed = try await stream(export)
+        let export = export.outline == nil ? export : try await export.finished()
         let header = try SnapshotHeader(of: export, title)
         var needed: UInt64 = 0
         var known: [EarlierArchive.Match?] = []
@@ -124,17 +133,21 @@ public struct ArchivePull {
             known.append(match)
             if match == nil { needed += manifest.fileBytes }
         }
-        if let free = surroundings.freeBytes(writer.path), needed > free {
+        if let free = surroundings.freeBytes(writer.path), needed > free.addingClamped(progress.bytes) {
             throw EngineError.noSpace(
                 place: "\(title) needs \(needed) bytes, but \(writer.destination) has only \(free) free")
         }
-        progress.stage = title
-        progress.bytes = 0
         progress.bytesTotal = needed
         report(progress)
         var manifests: [FamilyManifest] = []
         for (number, manifest) in export.manifests.enumerated() {
-            let directory = try writer.makeFamily(role: export.role, gid: export.gid, number: number)
+            let (directory, present) =
+                try streamed.dropFirst(number).first ?? (
+                    writer.makeFamily(role: export.role, gid: export.gid, number: number), []
+                )
+            guard manifest.files.starts(with: present) else {
+                throw EngineError.corruption(place: "\(directory): the received data does not match the manifest")
+            }
             progress.families += 1
             if let match = known[number], try match.link(into: directory) {
                 progress.familiesReused += 1
@@ -143,7 +156,7 @@ public struct ArchivePull {
                 report(progress)
                 continue
             }
-            for file in manifest.files.indices {
+            for file in manifest.files.indices.dropFirst(present.count) {
                 try await pull(export, family: number, file: file, to: directory)
             }
             manifests.append(manifest)
@@ -155,6 +168,40 @@ public struct ArchivePull {
         try writer.add(
             role: export.role, gid: export.gid, nodeId: export.nodeId, engine: export.engine, header: header,
             families: manifests, servedAs: export.servedAs)
+    }
+
+    /// Stores files while the node produces them. It stops at the first problem, and leaves the rest to `pull`.
+    private mutating func stream(_ export: some GroupExport) async throws -> [(
+        directory: String, files: [FamilyManifest.File]
+    )] {
+        guard let outline = export.outline, earlier == nil, rate.bytesPerSecond == nil else { return [] }
+        var families: [(directory: String, files: [FamilyManifest.File])] = []
+        for family in 0..<outline.families {
+            let directory = try writer.makeFamily(role: export.role, gid: export.gid, number: family)
+            families.append((directory, []))
+            for number in 0... {
+                let needed = outline.estimatedBytes - min(outline.estimatedBytes, progress.bytes)
+                guard surroundings.freeBytes(writer.path) ?? .max >= needed.addingClamped(Self.streamingFreeBytesMin)
+                else {
+                    return families
+                }
+                let chunk = try? await export.read(family: family, file: number, offset: 0, length: Self.fileBytesMax)
+                if chunk == [] { break }
+                guard let chunk, ExportBatch.isIntact(chunk) else {
+                    progress.resumed += 1
+                    return families
+                }
+                let file = FamilyManifest.File(
+                    name: FamilyExporter.fileName(number), bytes: UInt64(chunk.count), crc32c: crc32c(chunk))
+                try writeFile("\(directory)/\(file.name)", chunk)
+                families[family].files.append(file)
+                progress.bytes += file.bytes
+                progress.bytesPulled += file.bytes
+                progress.bytesTotal = max(outline.estimatedBytes, progress.bytes)
+                report(progress)
+            }
+        }
+        return families
     }
 
     private mutating func pull(

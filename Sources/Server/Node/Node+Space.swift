@@ -75,7 +75,7 @@ extension Node {
             }
             ledger.record(report, of: id, now: HostClock.monotonic())
         }
-        if exports.closeStreams(where: transferSpace.mustEndStream) {
+        if exports.closePinned(where: transferSpace.mustEndStream) {
             log.warning("closed a streamed export to free disk space")
         }
         if space.gauge.retainedLogBytes != retained { host.limitLog(toBytes: space.gauge.retainedLogBytes) }

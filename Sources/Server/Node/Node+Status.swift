@@ -49,6 +49,7 @@ extension Node {
         status.httpAddress = httpAddress
         status.respAddress = respAddress
         metrics.complete(&status, pending: host?.pendingProposals ?? 0)
+        status.rebuild = pacer.rebuildProgress
         status.transferredBytes = pacer.transferredBytes.load(ordering: .relaxed)
         status.peers = probe.report
         status.isControllerUnreachable = controllerContact.isLost

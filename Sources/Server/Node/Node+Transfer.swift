@@ -64,6 +64,6 @@ extension Node: ShardNode where Machine == GroupMachine {
 
     func commonFormats(probing: Bool) async -> [String] {
         if probing { await probe.probeUnheard(fellows) { await self.identify(self.address(of: $0)) } }
-        return probe.common(of: files.formats)
+        return probe.common(of: engine.batchFormats)
     }
 }

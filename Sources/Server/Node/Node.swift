@@ -142,14 +142,12 @@ final class Node<Machine: StateMachine>: Sendable {
         self.pacer = pacer
         files = DiskFiles(directories: directory.staging, engine: engine)
         transferSpace = TransferSpace(space, runtime)
-        let exports = ExportStore(runtime, files, pacer)
+        let exports = ExportStore(runtime, pacer)
         self.exports = exports
-        let staging = directory.staging
+        // Release 0.3.0 kept interrupted transfers.
+        directory.staging.removeLeftovers(but: [])
         spaceTask = Task {
-            await space.reclaim {
-                exports.removeKept()
-                staging.removeLeftovers(but: [])
-            }
+            await space.reclaim { exports.removeKept() }
         }
         pacerTask = Task { await pacer.run() }
         refreshKnownVersion()
@@ -472,7 +470,7 @@ final class Node<Machine: StateMachine>: Sendable {
 
     private func close() {
         compaction.cancel()
-        exports.closeStreams()
+        exports.removeAll()
         state.withLock { $0.loop }?.stop()
         links.stop()
         spaceTask.cancel()

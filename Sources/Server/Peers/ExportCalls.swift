@@ -18,10 +18,10 @@ struct ExportCalls: ExportConnection {
 
     private var peer: Flotilla_V1_Peer.Client<Connection.Transport> { .init(wrapping: connection.client) }
 
-    func open(_ subject: ExportQuestion, formats: [String]) async throws -> ExportOffer {
+    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer {
         var request = Flotilla_V1_OpenExportRequest()
         (request.clusterID, request.identity) = (Data(party.clusterID), Data(party.identity))
-        (request.gid, request.formats) = (party.gid.rawValue, formats)
+        (request.gid, request.formats, request.receivers) = (party.gid.rawValue, terms.formats, UInt32(terms.receivers))
         request.newestVersion = ClusterVersion.newest.rawValue
         switch subject {
         case .snapshot(let incarnation): request.snapshotFor = Data(incarnation.bytes)
@@ -31,22 +31,25 @@ struct ExportCalls: ExportConnection {
             (request.repair.scope, request.repair.index) = (repair.scope.name, repair.index)
             (request.repair.receiver, request.repair.trusted) = (repair.receiver.rawValue, repair.isTrusted)
         }
-        let export = try await peer.openExport(request, options: .flotilla(timeout: Self.openTimeout))
-        let manifests = try export.manifests.map { try JSONDecoder().decode(FamilyManifest.self, from: $0) }
-        var offer = ExportOffer(id: export.id, header: export.header.array, manifests: manifests)
-        (offer.isUnverified, offer.needsSetAside) = (export.unverified, export.needsSetAside)
-        return offer
+        return try await ExportOffer(peer.openExport(request, options: .flotilla(timeout: Self.openTimeout)))
     }
 
-    func read(_ part: TransferPlan.Part, _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Bool)
-        async throws
-    {
+    func read(
+        _ export: UInt64, _ batch: BatchID, offset: UInt64,
+        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+    ) async throws {
         var request = Flotilla_V1_ReadExportRequest()
-        (request.gid, request.id, request.offset) = (party.gid.rawValue, part.export, part.offset)
-        (request.family, request.file) = (UInt32(part.place.family), UInt32(part.file))
+        (request.gid, request.id, request.offset) = (party.gid.rawValue, export, offset)
+        (request.family, request.file) = (UInt32(batch.family), UInt32(batch.number))
         try await ExportPieceFrame.read(request, over: connection) { response in
-            for try await piece in response.messages { guard try await receive(piece.data) else { return } }
+            for try await piece in response.messages { try await receive(piece.data) }
         }
+    }
+
+    func finish(_ export: UInt64) async throws -> ExportOffer {
+        var request = Flotilla_V1_FinishExportRequest()
+        (request.gid, request.id) = (party.gid.rawValue, export)
+        return try await ExportOffer(peer.finishExport(request, options: .flotilla()))
     }
 
     func close(_ export: UInt64) async {
@@ -54,5 +57,29 @@ struct ExportCalls: ExportConnection {
         (request.gid, request.id) = (party.gid.rawValue, export)
         _ = try? await peer.closeExport(request, options: .flotilla(timeout: Self.closeTimeout))
         withExtendedLifetime(connection) {}
+    }
+}
+
+extension ExportOffer {
+    init(_ wire: Flotilla_V1_Export) throws {
+        let manifests = try wire.manifests.map { try JSONDecoder().decode(FamilyManifest.self, from: $0) }
+        for manifest in manifests { try manifest.verifySeal("the export") }
+        self.init(id: wire.id, header: wire.header.array, manifests: manifests)
+        (isUnverified, needsSetAside) = (wire.unverified, wire.needsSetAside)
+        guard wire.hasOutline else { return }
+        outline = Outline(
+            format: wire.outline.format, familyCount: Int(wire.outline.families),
+            estimate: FamilyStatistics(keys: wire.outline.estimatedRows, bytes: wire.outline.estimatedBytes))
+    }
+
+    func wire() throws -> Flotilla_V1_Export {
+        var wire = Flotilla_V1_Export()
+        (wire.id, wire.header, wire.unverified, wire.needsSetAside) = (id, Data(header), isUnverified, needsSetAside)
+        wire.manifests = try manifests.map { try JSONEncoder().encode($0) }
+        if let outline {
+            (wire.outline.format, wire.outline.families) = (outline.format, UInt32(outline.familyCount))
+            (wire.outline.estimatedRows, wire.outline.estimatedBytes) = (outline.estimate.keys, outline.estimate.bytes)
+        }
+        return wire
     }
 }

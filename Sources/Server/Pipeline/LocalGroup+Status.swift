@@ -20,7 +20,11 @@ extension LocalGroup {
         let reader = GroupReader(node.layout, in: snapshot)
         status.logTimeMs = try reader.logTime()
         status.transfers = target.transfers
-        status.copySteps = source.meter.steps + target.meter.steps
+        status.copySteps = status.transfers.map {
+            NodeStatus.CopyStep(
+                shard: $0.shard, epoch: $0.epoch, kind: .transferring, doneBytes: $0.copiedBytes,
+                totalBytes: $0.totalBytes)
+        }
         if status.role == .leader { status.hotKeys = hotKeys.now }
         var sizer: ShardSizer = ShardSizer(reader: reader, view: snapshot, engine: node.engine)
         for (shard, record) in try reader.records().sorted(by: { $0.key < $1.key }) where record.state != .gone {

@@ -151,8 +151,8 @@ extension ControllerMonitor: ExportVerifier {
         if let receiver { node.host?.retainLog(for: receiver) }
         node.host?.expedite()
         let snapshot: any ReadSnapshot = try node.engine.snapshot()
-        var isStreamed = false
-        defer { if !isStreamed { snapshot.close() } }
+        var isExported = false
+        defer { if !isExported { snapshot.close() } }
         let own: ControllerReplicaState? = try await offload { [node] in
             try ControllerReplicaState(node.layout, in: snapshot)
         }
@@ -173,8 +173,7 @@ extension ControllerMonitor: ExportVerifier {
         }
 
         let offer = try await export(snapshot)
-        isStreamed = offer.isStreamed
+        isExported = true
         return offer
-
     }
 }

@@ -1,7 +1,7 @@
 package import Keyspace
 package import RaftLog
 
-/// Derives the rate and the remaining time of a copy's current step from repeated node statuses.
+/// Derives the rate of a copy's current step from repeated node statuses.
 package struct CopyEstimate: Sendable {
     /// Short, so that the estimate follows a change of priority.
     private static let window: Milliseconds = 10_000
@@ -27,10 +27,5 @@ package struct CopyEstimate: Sendable {
     package var bytesPerSecond: UInt64? {
         guard let first = samples.first, let last = samples.last, last.time > first.time else { return nil }
         return (last.bytes - first.bytes) &* 1_000 / (last.time - first.time)
-    }
-
-    package var remainingSeconds: Double? {
-        guard let step, let bytesPerSecond, bytesPerSecond > 0 else { return nil }
-        return Double(step.totalBytes - step.doneBytes) / Double(bytesPerSecond)
     }
 }

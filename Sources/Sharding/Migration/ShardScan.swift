@@ -1,33 +1,39 @@
 public import Engines
 
-/// The fingerprints of a family that nobody changes, slice by slice, each in a view of its own: as long as one is open, LMDB uses no
-/// page again and SQLite doesn't begin its log anew, whichever family is written.
+/// Hashes a family in slices, each in its own snapshot, because an open snapshot makes LMDB and SQLite files grow.
+///
+/// The family must not change meanwhile, except by rows that are appended in key order.
 public struct ShardScan: Sendable {
     private let family: FamilyID
     private let sliceBytes: Int
-    /// `nil`: all is read.
-    private var next: [UInt8]? = []
-    public private(set) var hashes = ShardHashes()
+    private var next: [UInt8] = []
+    public private(set) var hashes: ShardHashes = ShardHashes()
     public private(set) var bytesRead: UInt64 = 0
+    /// The last slice has reached the end of its view.
+    public private(set) var isOver: Bool = false
 
     public init(_ family: FamilyID, sliceBytes: Int = 4 << 20) {
         self.family = family
         self.sliceBytes = sliceBytes
     }
 
-    public var isOver: Bool { next == nil }
-
-    /// Reads one row at least.
+    /// Reads at least one row, if any is left.
     public mutating func readSlice(in view: any ReadView) throws(EngineError) {
-        guard let lower = next else { return }
-        var (found, bytes, rest) = (hashes, 0, [UInt8]?.none)
-        try view.scan(family, lower: lower) { key, value in
+        var (found, bytes, last) = (hashes, 0, [UInt8]?.none)
+        try view.scan(family, lower: next) { [sliceBytes] key, value in
             ShardRows.add(key: key, value: value, to: &found)
             bytes += key.count + value.count
-            if bytes >= sliceBytes { rest = Array(key) + [0] }
-            return rest == nil
+            if bytes >= sliceBytes { last = Array(key) }
+            return bytes < sliceBytes
         }
-        (hashes, next) = (found, rest)
+        isOver = last == nil
+        if isOver, bytes > 0 {
+            last = try view.cursor(family, lower: next, upper: nil, reverse: true, reading: .keys).next { key, _ in
+                Array(key)
+            }
+        }
+        if let last { next = last + [0] }
+        hashes = found
         bytesRead += UInt64(bytes)
     }
 }

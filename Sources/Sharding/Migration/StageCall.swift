@@ -150,16 +150,6 @@ public struct StageCall: Sendable {
         hasTurn = false
     }
 
-    /// What is wrong with what was loaded, by its manifest's content hash (`nil`: nothing was sent). Read back: what is here is
-    /// what will be served.
-    public func refusal(ofLoaded found: ShardHashes, sent contentHash: String?) -> KvError? {
-        guard !found.areThose(of: contentHash), plant != .skipsHashes else { return nil }
-        return KvError(
-            .copyDiffers,
-            "shard \(shard.shard) reads as \(found.sum), and group \(order.source.gid) sent \(contentHash ?? "nothing")"
-        )
-    }
-
     /// What is wrong with a page that has come.
     public func refusal(of page: ShardChanges, checksum: ContentHash) -> KvError? {
         guard page.checksum(of: shard, after: copy?.through ?? 0) != checksum else { return nil }

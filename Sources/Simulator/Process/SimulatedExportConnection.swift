@@ -4,7 +4,7 @@ internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
-/// Reads an export with one request for each piece, so that a fault can interrupt a file.
+/// Reads an export over the simulated network, which damages or interrupts some batches.
 final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
     /// The comparison of controller replicas is not simulated.
     private struct ControllerVerifier: ExportVerifier {
@@ -16,66 +16,74 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
     private let peers: SimulatedPeers
     private let address: String
     private let party: Party
-    /// Set for a migrating shard. Other files have two pieces.
-    private var pieceBytes: UInt64?
 
     init(_ peers: SimulatedPeers, _ address: String, _ party: Party) {
         (self.peers, self.address, self.party) = (peers, address, party)
     }
 
-    func open(_ subject: ExportQuestion, formats: [String]) async throws -> ExportOffer {
+    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer {
         let (party, build) = (party, peers.process.node.build)
         let offer: ExportOffer = try await peers.call("for an export", at: address, isWatched: false) { peer in
-            switch subject {
-            case .shard(let shard, let isWhole):
-                return try await peer.moves(of: party).source.openExport(of: shard, isWhole: isWhole, formats: formats)
-            case .repair(let request):
-                return try await peer.moves(of: party).source.comparer.repairExport(request, formats: formats)
-            case .snapshot(let receiver):
-                try peer.check(party)
-                let offer = try await peer.openSnapshot(
-                    for: receiver, formats: formats, receiverSupports: build,
-                    verifier: peer.moves?.source.comparer ?? ControllerVerifier())
-                // A large snapshot is outdated when it arrives.
-                _ = await peer.scheduler.tick(peer.scheduler.random() % (peer.scheduler.outbox.isCalm ? 200 : 1_500))
-                return offer
-            case .copy: throw KvError(.invalidArgument, "nodes request no backups")
-            }
+            var terms = terms
+            // Earlier releases neither request nor send an outline.
+            if min(build, peer.node.build) < .v5 { terms.receivers = 0 }
+            return try await peer.exports.open(terms) { try await Self.export(subject, $0, from: peer, party, build) }
         }
-        guard case .shard = subject, let manifest = offer.manifests.first else { return offer }
-        pieceBytes = 1 + manifest.fileBytes * UInt64(peers.process.knobs.rowsInPiece) / max(1, manifest.keys)
-        if party.gid == peers.process.party.gid { peers.scheduler.count(\.fromFellows) }
+        peers.process.openFetches += 1
+        if case .shard = subject, party.gid == peers.process.party.gid { peers.scheduler.count(\.fromFellows) }
+        if case .snapshot = subject {
+            // A large snapshot is outdated when it arrives.
+            _ = await peers.scheduler.tick(peers.scheduler.random() % (peers.scheduler.outbox.isCalm ? 200 : 1_500))
+        }
         return offer
     }
 
-    func read(_ part: TransferPlan.Part, _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Bool)
-        async throws
-    {
-        if part.offset > 0 { peers.scheduler.count(\.resumed) }
-        let pieceBytes = pieceBytes ?? part.bytes / 2 + 1
-        for offset in stride(from: part.offset, to: part.bytes, by: Int(pieceBytes)) {
-            let length = min(pieceBytes, part.bytes - offset)
-            var piece = try await peers.call("for bytes from \(offset)", at: address, isWatched: false) { peer in
-                var bytes: [UInt8] = []
-                try await peer.exports.read(
-                    part.export, family: part.place.family, file: part.file, offset: offset, length: length
-                ) { capacity, fill in
-                    var buffer = [UInt8](repeating: 0, count: capacity)
-                    let count = try buffer.withUnsafeMutableBytes(fill)
-                    bytes += buffer.prefix(count)
-                    return count
-                }
-                return bytes
-            }
-            if !piece.isEmpty, peers.scheduler.fails(percent: 1) {
-                piece[Int(peers.scheduler.random() % UInt64(piece.count))] ^= 1
-                peers.scheduler.count(\.damaged)
-            }
-            guard try await receive(piece[...]) else { return }
+    private static func export(
+        _ subject: ExportQuestion, _ ticket: ExportTicket, from peer: SimulatedProcess, _ party: Party,
+        _ build: ClusterVersion
+    ) async throws -> ExportOffer {
+        switch subject {
+        case .shard(let shard, let isWhole):
+            return try await peer.moves(of: party).source.openExport(of: shard, isWhole: isWhole, ticket)
+        case .repair(let request): return try await peer.moves(of: party).source.comparer.repairExport(request, ticket)
+        case .snapshot(let receiver):
+            try peer.check(party)
+            return try await peer.openSnapshot(
+                for: receiver, ticket, receiverSupports: build,
+                verifier: peer.moves?.source.comparer ?? ControllerVerifier())
+        case .copy: throw KvError(.invalidArgument, "nodes request no backups")
         }
     }
 
+    func read(
+        _ export: UInt64, _ batch: BatchID, offset: UInt64,
+        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+    ) async throws {
+        if offset > 0 { peers.scheduler.count(\.resumed) }
+        var bytes = try await peers.call("for batch \(batch.family)/\(batch.number)", at: address, isWatched: false) {
+            peer in
+            var bytes: [UInt8] = []
+            try await peer.exports.read(export, batch, offset: offset, length: 0) { bytes += $0 }
+            return bytes
+        }
+        guard !bytes.isEmpty else { return }
+        let position = Int(peers.scheduler.random() % UInt64(bytes.count))
+        if peers.scheduler.fails(percent: 1) {
+            bytes[position] ^= 1
+            peers.scheduler.count(\.damaged)
+        } else if peers.scheduler.fails(percent: 2) {
+            try await receive(bytes[...position])
+            throw PeerFailure("the connection broke")
+        }
+        try await receive(bytes[...])
+    }
+
+    func finish(_ export: UInt64) async throws -> ExportOffer {
+        try await peers.call("for manifests", at: address, isWatched: false) { try await $0.exports.finish(export) }
+    }
+
     func close(_ export: UInt64) async {
+        peers.process.openFetches -= 1
         try? await peers.call("to close an export", at: address, timeout: 2_000) { $0.exports.close(export) }
     }
 }

@@ -21,6 +21,7 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     let integrity: ReplicaIntegrity
     var settings: TransferSettings = TransferSettings()
     var leaderAddress: String = ""
+    var openFetches: Int = 0
     /// Set on a shard group's node.
     var moves: (source: MoveSource, target: MoveTarget)?
     private(set) var changeHandler: (@Sendable () -> Void)?
@@ -42,19 +43,19 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
         pacer = TransferPacer(limit: nil, scheduler) { [count = world.knobs.shardCount] in
             (DurationHistogram(), DurationHistogram(), count == 1 ? [scheduler.now] : [], false)
         }
-        exports = ExportStore(scheduler, storage, pacer)
+        exports = ExportStore(scheduler, pacer)
         transferSpace = TransferSpace(SimulatedSpace(node, scheduler, seed: world.options.seed), scheduler)
         alarms = NodeAlarms(log: log)
         integrity = try ReplicaIntegrity(shell.engine, shell.layout, alarms: alarms)
     }
 
     func kill() {
-        node.directory.leftovers = storage.resumable
         scheduler.kill()
-        exports.closeStreams()
+        exports.removeAll()
         (moves, changeHandler) = (nil, nil)
     }
 
+    var isTransferring: Bool { openFetches + exports.count > 0 }
     var id: ReplicaID { node.id }
     var incarnation: Incarnation { node.incarnation }
     var address: String { node.address }
@@ -92,7 +93,7 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     func fencing(of shard: ShardID) -> KvError? { node.fence?.refusal(of: shard) }
     func noteIsKnown(_ isKnown: Bool) {}
     func onChange(_ body: @escaping @Sendable () -> Void) { changeHandler = body }
-    func commonFormats(probing: Bool) async -> [String] { storage.formats }
+    func commonFormats(probing: Bool) async -> [String] { engine.batchFormats }
 
     func setAside(_ scope: CheckScope, foundAt index: LogIndex) throws -> String {
         try node.requireSpace(at: scheduler.now)

@@ -49,7 +49,7 @@ final class SimulatedSpace: DiskMeter, @unchecked Sendable {
         while exchange(&isStreaming, with: false), await scheduler.tick(Self.streamCheckInterval),
             let process = node.process
         {
-            let hasClosed = process.exports.closeStreams {
+            let hasClosed = process.exports.closePinned {
                 isStreaming = true
                 return process.transferSpace.mustEndStream($0)
             }

@@ -37,7 +37,9 @@ extension World {
         var settings = TransferSettings()
         (settings.copyLimits, settings.throttleLimits) = (knobs.copying, knobs.curbing)
         (settings.moveTimeout, settings.injectedBug) = (knobs.movePatience, options.plant?.inMoves)
-        (settings.pageBytes, settings.sliceBytes) = (knobs.changesBytesMax, 100)
+        settings.pageBytes = knobs.changesBytesMax
+        settings.batchBytes = knobs.rowsInPiece * (60 + knobs.padding)
+        settings.windowBytes = settings.batchBytes * Int(pick([1, 3, 8]))
         settings.pollInterval = Self.consistencyInterval
         settings.checkInterval = options.scenario == nil ? pick([500, 1_000, 2_000]) : 0
         if chance(30) { settings.checkRangeBytes = 4_096 }

@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -24,10 +25,7 @@ extension World {
                 .filter { $0.count > knobs.driver.core.inflightMessagesMax }.min { $0.peer < $1.peer }
             if let worst { try violate("\(name) has \(worst.count) appends to n\(worst.peer) in flight") }
         }
-        if let open = nodes[node].process?.storage.open, open.count > ExportTable.shardsMax,
-            case let count = open.keys.count(where: { $0.hasPrefix("out-") }),
-            count > ExportTable.shardsMax + ExportTable.openMax
-        {
+        if let count = nodes[node].process?.exports.count, count > ExportStore.exportsMax {
             try violate("\(name) has \(count) exports open")
         }
     }
@@ -43,8 +41,8 @@ extension World {
             try violate("\(name) has \(shell.driver.core.logBytesInMemory) bytes of its log in memory")
         }
         if let waiting = nodes[node].waiters.keys.min() { try violate("\(name) never answers request \(waiting)") }
-        if nodes[node].process?.storage.open.keys.contains(where: { $0.hasPrefix("in") }) == true {
-            try violate("\(name) never ends a fetch")
-        }
+        guard let process = nodes[node].process else { return }
+        if process.openFetches > 0 { try violate("\(name) never ends a fetch") }
+        if process.storage.spillCount > process.exports.count { try violate("\(name) keeps a closed export's files") }
     }
 }

@@ -131,7 +131,7 @@ extension World {
     /// Whoever is at one end of a move is struck in the middle of it, if anybody is.
     private mutating func crashAtMove() throws {
         let ends = nodes.indices.filter {
-            nodes[$0].process?.storage.open.keys.contains { !$0.hasPrefix("kept-") } == true
+            nodes[$0].process?.isTransferring == true
         }
         guard let node = ends.randomElement(using: &random) else { return }
         note(node, "is struck in the middle of a move")

@@ -18,8 +18,7 @@ extension World {
         public var runsWithMoves = 0
         /// Fetches that went on where they had broken off, and copies that were refused for what had happened to them.
         public var resumed = 0
-        /// Fetches that went on with what an earlier process had left.
-        public var inherited = 0
+        public var spilledExports: Int = 0
         /// Writes that waited for a first copy.
         public var curbed = 0
         /// Pages of changes that ended inside a log entry.
@@ -96,7 +95,7 @@ extension World {
             fromFellows += other.fromFellows
             forced += other.forced
             overruled += other.overruled
-            inherited += other.inherited
+            spilledExports += other.spilledExports
             curbed += other.curbed
             splitEntries += other.splitEntries
             streamedExports += other.streamedExports
@@ -140,12 +139,12 @@ extension World {
             let cluster =
                 "\(virtualTime / 1_000) virtual seconds, \(nodes) nodes, \(events) events, \(elections) elections, "
                 + "\(crashes) crashes, \(bitsFlipped) bits flipped, \(disksLost) disks lost, \(snapshots) snapshots, \(changes) changes of members, \(maps) maps, "
-                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed (\(inherited) after a restart), "
+                + "\(moves) moves in \(runsWithMoves) runs, \(resumed) fetches resumed, \(spilledExports) exports spilled, "
                 + "\(silentlyDamaged) shards silently damaged, \(repairs) repairs, \(undetectable) undetectable, "
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
                 + "\(splitEntries) pages ended inside an entry, \(heldProposals) proposals held, "
-                + "\(streamedExports) exports streamed (\(closedExports) closed for space), "
+                + "\(streamedExports) exports pinned (\(closedExports) closed for space), "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "

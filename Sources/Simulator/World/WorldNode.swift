@@ -103,8 +103,6 @@ final class WorldNode {
         var replacedCopies: Set<ShardEpoch> = []
         /// Builds that lack this version refuse the directory.
         var prepared: ClusterVersion = .v2
-        /// What an earlier process was fetching.
-        var leftovers: [String: SimulatedFiles.Directory] = [:]
     }
 
     enum Waiter {

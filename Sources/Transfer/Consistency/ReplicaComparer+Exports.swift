@@ -27,7 +27,6 @@ extension ReplicaComparer: ExportVerifier {
             if let index = try? await checkpoint() {
                 let offer = try await verify(.snapshot, of: nil, at: index, for: receiver, export)
                 guard offer.isUnverified, node.runtime.now < deadline else { return offer }
-                node.exports.close(offer.id)
             } else if node.runtime.now >= deadline {
                 // The group may be unable to commit until the receiver has this snapshot.
                 var offer = try await export(nil)
@@ -38,38 +37,32 @@ extension ReplicaComparer: ExportVerifier {
         }
     }
 
-    /// Exports a migrating shard while the other voters scan theirs, and offers it only if a quorum agrees.
+    /// Exports a migrating shard while the other voters scan theirs, and confirms it only if a quorum agrees.
     ///
     /// - Parameter export: passes its hashes to the witness, so that this replica needs no scan.
     func confirmedExport(
         of shard: ShardEpoch, at index: LogIndex, _ export: () async throws -> ExportOffer
     ) async throws -> ExportOffer {
         node.replica?.expedite()
-        var unconfirmed: ExportOffer?
-        defer { if let unconfirmed { node.exports.close(unconfirmed.id) } }
         let (offer, tally) = try await compare(
             DigestRequest(.migration(shard, isFrozen: false), at: index), receiver: nil
         ) {
             let offer = try await export()
-            unconfirmed = offer
             return (offer, try await witness.statement(about: shard, isFrozen: false).digest)
         }
         try tally.approve(.migration, from: node.id)
-        unconfirmed = nil
         return offer
     }
 
     /// One scope as of a checkpoint, for the member that repairs its copy.
-    package func repairExport(_ request: RepairRequest, formats: [String]) async throws -> ExportOffer {
+    package func repairExport(_ request: RepairRequest, _ ticket: ExportTicket) async throws -> ExportOffer {
         if let refusal = node.integrity.marks.refusal(of: request.scope) { throw refusal }
         let export: @Sendable (any ReadSnapshot) async throws -> ExportOffer = { [node] snapshot in
-            try await node.exports.open { directory, _ in
+            try await node.exports.export(for: ticket, on: node) {
                 let header: SnapshotHeader = request.scope.restrict(
                     try SnapshotHeader.read(node.layout, in: snapshot).header)
                 let families: [FamilyID] = try header.families.compactMap { try node.layout.family($0, in: snapshot) }
-                return try node.export(
-                    families, ofAbout: node.storedBytes(of: families), from: snapshot, header: header.encoded,
-                    formats: formats, to: directory)
+                return ExportSource(snapshot: snapshot, families: families, header: header.encoded)
             }
         }
         if request.isTrusted, node.integrity.marks.unverifiedAt == nil {
@@ -91,10 +84,7 @@ extension ReplicaComparer: ExportVerifier {
             return (offer, digest)
         }
         offer.needsSetAside = tally.restsOnUnverifiedCopies
-        do { offer.isUnverified = try !tally.approve(purpose, from: node.id) } catch {
-            node.exports.close(offer.id)
-            throw error
-        }
+        offer.isUnverified = try !tally.approve(purpose, from: node.id)
         return offer
     }
 
@@ -102,14 +92,9 @@ extension ReplicaComparer: ExportVerifier {
         at index: LogIndex, _ export: (any ReadSnapshot) async throws -> ExportOffer
     ) async throws -> ExportOffer {
         let snapshot: any ReadSnapshot = try await witness.claimCheckpoint(at: index)
-        var isStreamed = false
-        defer { if !isStreamed { snapshot.close() } }
-        do {
-            let offer = try await export(snapshot)
-            isStreamed = offer.isStreamed
-            return offer
-        } catch let error as EngineError where error.isDamage {
-            node.replica?.noteDamage(error)
+        do { return try await export(snapshot) } catch {
+            snapshot.close()
+            guard (error as? EngineError)?.isDamage == true else { throw error }
             throw KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
         }
     }

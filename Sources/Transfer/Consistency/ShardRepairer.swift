@@ -136,24 +136,17 @@ struct ShardRepairer: Sendable {
     private func fetch(
         _ request: RepairRequest, from donors: [Member], on replica: any RaftReplica
     ) async throws -> SnapshotHeader {
-        let directory: String = try node.files.directories.make("in")
-        defer { node.files.directories.removeSoon(directory) }
         let senders = SourceGroup(party: node.party, addresses: donors.map(node.address(of:)))
-        let fetched = try await ExportFetch(.repair(request), from: senders, into: directory, on: node).run()
-        defer { withExtendedLifetime(fetched.reservation) {} }
-        let header: SnapshotHeader = try SnapshotHeader(encoded: fetched.header)
-        guard header.families.count == fetched.manifests.count else {
-            throw EngineError.corruption(place: "the export")
-        }
-        try await node.runtime.offload(at: .low) { [node] in
-            for (number, manifest) in fetched.manifests.enumerated() {
-                let family: FamilyID = try node.load(manifest, from: "\(directory)/\(number)")
-                try replica.stage(
-                    RepairOrder.stagedName(of: header.families[number]), StagedFamily(family: family, note: []))
-                guard
-                    try node.pacer.hashes(of: family, in: node.engine, hasTime: false).areThose(
-                        of: manifest.contentHash)
-                else { throw KvError(.copyDiffers, "the new copy reads back wrong; replace this node's disk") }
+        let (_, header, families) = try await node.fetchFamilies(.repair(request), from: senders)
+        try await node.runtime.offload {
+            for (number, name) in header.families.enumerated() {
+                do {
+                    try replica.stage(
+                        RepairOrder.stagedName(of: name), StagedFamily(family: families[number], note: []))
+                } catch {
+                    replica.discard(Array(families[number...]))
+                    throw error
+                }
             }
         }
         return header

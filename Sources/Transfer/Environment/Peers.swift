@@ -31,10 +31,13 @@ package protocol TransferPeers: Sendable {
 
 /// One transfer's own connection, so that heartbeats never wait behind its data.
 package protocol ExportConnection: Sendable {
-    func open(_ subject: ExportQuestion, formats: [String]) async throws -> ExportOffer
-    /// Passes the pieces in order, until `receive` returns false.
-    func read(_ part: TransferPlan.Part, _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Bool)
-        async throws
+    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer
+    /// Passes the batch's pieces in order.
+    func read(
+        _ export: UInt64, _ batch: BatchID, offset: UInt64,
+        _ receive: @escaping @Sendable (ArraySlice<UInt8>) async throws -> Void
+    ) async throws
+    func finish(_ export: UInt64) async throws -> ExportOffer
     /// If the request is lost, the export expires.
     func close(_ export: UInt64) async
 }

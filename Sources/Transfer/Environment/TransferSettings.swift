@@ -1,3 +1,4 @@
+internal import Engines
 package import FlotillaSharding
 package import RaftLog
 
@@ -8,8 +9,9 @@ package struct TransferSettings: Sendable {
     package var throttleLimits: CurbLimits = CurbLimits()
     /// The size of a page of changes. The target's writer waits while it stores one.
     package var pageBytes: Int = 256 << 10
-    /// The bytes that an export reads between two checks of disk space and throttling.
-    package var sliceBytes: Int = 1 << 20
+    package var batchBytes: Int = ExportBatch.targetBytes
+    /// The memory for one export's batches.
+    package var windowBytes: Int = 8 << 20
     package var injectedBug: MovePlant?
 
     /// 0 disables periodic consistency checks.

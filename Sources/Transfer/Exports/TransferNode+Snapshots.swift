@@ -35,10 +35,10 @@ extension TransferNode {
     ///
     /// - Parameter receiver: `nil` for a backup.
     package func openSnapshot(
-        for receiver: Incarnation?, formats: [String], receiverSupports newest: ClusterVersion,
+        for receiver: Incarnation?, _ ticket: ExportTicket, receiverSupports newest: ClusterVersion,
         verifier: any ExportVerifier
     ) async throws -> ExportOffer {
-        // Checked before the export, to refuse quickly, and after it, because the version may activate in between.
+        // Checked at once, to refuse quickly, and again with the snapshot, because the version may activate in between.
         let checkReceiver: @Sendable () throws -> Void = { [self] in
             try VersionGate.checkBuild(
                 of: "the program that requests the snapshot", supports: newest, needs: activeVersion())
@@ -51,10 +51,12 @@ extension TransferNode {
         }
         try requireApplying()
         return try await verifier.verifiedExport(for: member) { [self] checkpoint in
-            try await exports.open { [self] directory, _ in
-                let contents = try noticingDamage { try export(for: member, formats, to: directory, from: checkpoint) }
+            try await exports.export(for: ticket, on: self) { [self] in
+                let snapshot = try checkpoint ?? engine.snapshot()
                 try checkReceiver()
-                return contents
+                let (header, families) = try runningReplica().beginExport(for: member, of: snapshot)
+                return ExportSource(
+                    snapshot: snapshot, families: families, header: header.encodedAsVersion2, isBackup: member == nil)
             }
         }
     }
@@ -62,24 +64,6 @@ extension TransferNode {
     package func requireApplying() throws(KvError) {
         guard replica?.status.waitsFor != nil else { return }
         throw KvError(.unavailable, "this node cannot apply its next log entry; see its status")
-    }
-
-    private func export(
-        for member: ReplicaID?, _ formats: [String], to directory: String, from checkpoint: (any ReadSnapshot)?
-    ) throws -> ExportStore.Contents {
-        let snapshot = try checkpoint ?? engine.snapshot()
-        var isKept = checkpoint != nil
-        defer { if !isKept { snapshot.close() } }
-        let (header, families) = try runningReplica().beginExport(for: member, of: snapshot)
-        // The size of the engine's files includes the log, but is known at once.
-        let statistics = try engine.statistics()
-        let total = statistics.storageBytes - min(statistics.storageBytes, statistics.reusableBytes)
-        let bytes = total <= transferSpace.availableBytes ? total : (try? storedBytes(of: families)) ?? total
-        let contents = try export(
-            families, ofAbout: bytes, from: snapshot, header: header.encodedAsVersion2, formats: formats,
-            to: directory, isBackup: member == nil)
-        if contents.stream != nil { isKept = true }
-        return contents
     }
 
     // MARK: - Receiver
@@ -91,57 +75,29 @@ extension TransferNode {
         guard let replica else { return "the node is starting" }
         guard let turn = beginReceiving(term) else { return "another snapshot is being received" }
         defer { endReceiving(turn) }
-        let directory = try files.directories.make("in")
-        defer { files.directories.removeSoon(directory) }
         let sender = SourceGroup(
             party: Party(clusterID: cluster, gid: layout.gid, identity: party.identity), addresses: [address])
-        let (subject, available) = (ExportQuestion.snapshot(for: incarnation), transferSpace.availableBytes)
-        let fetched: ExportFetch.Fetched
+        let fetched: (offer: ExportOffer, header: SnapshotHeader, families: [FamilyID])
         do {
-            fetched = try await ExportFetch(subject, from: sender, into: directory, on: self) { self.isReceiving(turn) }
-                .run()
+            fetched = try await fetchFamilies(.snapshot(for: incarnation), from: sender) { self.isReceiving(turn) }
         } catch let error as TransferError where error.lacksSpace { return error.description }
-        defer { withExtendedLifetime(fetched.reservation) {} }
-        let header = try SnapshotHeader(encoded: fetched.header)
-        try await prepare(for: ClusterVersion(of: header))
-        if fetched.needsSetAside { try await runtime.offload(at: .low) { try self.setAllShardsAside() } }
-        if fetched.isUnverified {
-            try await runtime.offload { try self.integrity.markUnverified(at: header.applied.position.index) }
-            await holdLogs()
-        }
+        let (offer, header, families) = fetched
         do {
-            try await runtime.offload(at: .low) {
-                try self.install(header, fetched.manifests, from: directory, replica)
+            if offer.needsSetAside { try await runtime.offload(at: .low) { try self.setAllShardsAside() } }
+            if offer.isUnverified {
+                try await runtime.offload { try self.integrity.markUnverified(at: header.applied.position.index) }
+                await holdLogs()
             }
-        } catch let error as EngineError where error.isForWantOfRoom {
-            // The real need is unknown.
-            transferSpace.noteShortage(of: subject, taking: available.addingClamped(available / 2))
-            return "its rows do not fit into the \(available >> 20) MiB that were free; free disk space"
+            try await runtime.offload { replica.install(SnapshotInstall(header: header, families: families)) }
+        } catch {
+            replica.discard(families)
+            throw error
         }
         // Refreshes the cached version.
         _ = try? activeVersion()
-        let formats = Set(fetched.manifests.map(\.format)).sorted().joined(separator: ", ")
-        let contents = formats.isEmpty ? "no families" : formats
+        let contents = families.isEmpty ? "no families" : offer.format
         log.info("loaded a snapshot at \(header.applied.position) from \(address) (\(contents))")
         return nil
-    }
-
-    private func install(
-        _ header: SnapshotHeader, _ manifests: [FamilyManifest], from directory: String, _ replica: any RaftReplica
-    ) throws(EngineError) {
-        guard manifests.count == header.families.count else { throw .corruption(place: "snapshot header") }
-        var loaded: [FamilyID] = []
-        do throws(EngineError) {
-            for (number, manifest) in manifests.enumerated() {
-                guard transferSpace.canLoad(manifest) else { throw .noSpace(place: directory) }
-                loaded.append(try load(manifest, from: "\(directory)/\(number)"))
-                files.directories.remove("\(directory)/\(number)")
-            }
-        } catch {
-            replica.discard(loaded)
-            throw error
-        }
-        replica.install(SnapshotInstall(header: header, families: loaded))
     }
 
     /// Saves the rows that an unconfirmed snapshot will replace.

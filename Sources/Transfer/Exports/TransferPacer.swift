@@ -1,7 +1,7 @@
 internal import Engines
 internal import FlotillaSharding
 package import FlotillaTelemetry
-internal import Keyspace
+package import Keyspace
 internal import RaftLog
 package import Synchronization
 
@@ -17,6 +17,9 @@ package final class TransferPacer: Sendable {
 
     /// See `NodeStatus.transferredBytes`.
     package let transferredBytes: Atomic<UInt64> = Atomic(0)
+    let rebuild: Mutex<TransferProgress?> = Mutex(nil)
+
+    package var rebuildProgress: NodeStatus.Rebuild? { rebuild.withLock { $0?.current } }
 
     private struct State {
         var pace: TransferPace
@@ -57,28 +60,23 @@ package final class TransferPacer: Sendable {
         state.withLock { ($0.pace.leaving, $0.pace.priority) = (leaving, priority) }
     }
 
-    /// The fingerprints of a family that nobody changes. On a thread that may wait.
+    /// Continues a scan to the current end of its family. It blocks.
     ///
-    /// - Parameter hasTime: it rests between slices, while others use the node.
-    func hashes(
-        of family: FamilyID, in engine: any StorageEngine, hasTime: Bool, progress: (_ bytes: UInt64) -> Void = { _ in }
-    ) throws(EngineError) -> ShardHashes {
-        var scan = ShardScan(family)
+    /// - Parameter hasTime: it pauses between slices while clients use the node.
+    func advance(_ scan: inout ShardScan, in engine: any StorageEngine, hasTime: Bool) throws(EngineError) {
         let restsUntil = hasTime ? runtime.now + TransferPace.restingMax : 0
-        while !scan.isOver {
+        repeat {
             let (start, bytesBefore) = (SliceRest.threadTime, scan.bytesRead)
             do {
                 let snapshot = try engine.snapshot()
                 defer { snapshot.close() }
                 try scan.readSlice(in: snapshot)
             }
-            progress(scan.bytesRead)
             transferredBytes.add(scan.bytesRead - bytesBefore, ordering: .relaxed)
             let pace = pace
             guard pace.yields, runtime.now < restsUntil else { continue }
             pace.rest.take(after: SliceRest.threadTime - start, isCrowded: pace.isCrowded)
-        }
-        return scan.hashes
+        } while !scan.isOver
     }
 
     /// So many bytes have gone through. Returns when the next ones may.

@@ -1,4 +1,4 @@
-internal import Engines
+internal import Bytes
 package import FlotillaSharding
 internal import RaftLog
 internal import Synchronization
@@ -20,7 +20,7 @@ package final class TransferSpace: Sendable {
     private static let backupPause: Milliseconds = 30_000
 
     let disk: any DiskMeter
-    let reservations: DiskRoom
+    private let reservations: DiskRoom
     private let runtime: any Runtime
     private let shortages: Mutex<Shortages> = Mutex(Shortages())
     private let backupsResumeAt: Mutex<Milliseconds> = Mutex(0)
@@ -38,9 +38,15 @@ package final class TransferSpace: Sendable {
     /// The bytes that a new transfer may take.
     var availableBytes: UInt64 { reservations.promise { ($0, 0) }.result }
 
-    /// Rows can take more space in the engine than in their files, so a snapshot that has fitted may not load.
-    func canLoad(_ manifest: FamilyManifest) -> Bool {
-        ChunkFormat.becomesTables(manifest.format) || manifest.fileBytes <= disk.spareBytes ?? .max
+    /// Whether data of this estimated size fits with a wide margin.
+    func hasAmpleSpace(for bytes: UInt64) -> Bool { bytes.addingClamped(Self.exportMarginBytes) <= availableBytes / 2 }
+
+    func canStore(_ bytes: Int) -> Bool { disk.spareBytes ?? .max >= bytes }
+
+    /// Returns `nil` if the bytes do not fit.
+    func reserve(_ bytes: UInt64) -> DiskRoom.Promise? {
+        let (fits, promise) = reservations.promise { bytes <= $0 ? (true, bytes) : (false, 0) }
+        return fits ? promise : nil
     }
 
     /// Returns `nil` for a backup soon after a stream was ended, while the engine may still hold that space. It blocks.

@@ -11,7 +11,6 @@ internal import Synchronization
 package final class MoveSource: Sendable {
     package let comparer: ReplicaComparer
     package let waiting: WaitingRequests
-    package let meter: CopyMeter = CopyMeter()
     private let node: any ShardNode
 
     package init(node: any ShardNode) {
@@ -143,7 +142,9 @@ package final class MoveSource: Sendable {
         var hashes = rows.map { _ in ShardHashes() }
         if case .family(let family)? = rows {
             hashes = try await node.runtime.offload(at: .low) {
-                try node.noticingDamage { try node.pacer.hashes(of: family, in: node.engine, hasTime: true) }
+                var scan = ShardScan(family)
+                try node.noticingDamage { try node.pacer.advance(&scan, in: node.engine, hasTime: true) }
+                return scan.hashes
             }
         }
         // A shard is frozen once per epoch, so one that is still frozen has not changed during the scan.
@@ -163,15 +164,12 @@ package final class MoveSource: Sendable {
     // MARK: - Exports
 
     /// Exports a shard that migrates from or to this group. The header is the source's log index.
-    package func openExport(of shard: ShardEpoch, isWhole: Bool, formats: [String]) async throws -> ExportOffer {
+    package func openExport(of shard: ShardEpoch, isWhole: Bool, _ ticket: ExportTicket) async throws -> ExportOffer {
         if let refusal = node.integrity.refusal(of: shard.shard) { throw refusal }
         let (isFrozen, index) = try await node.view { try ($0.frozen(shard) != nil, $0.moving(shard)?.through) }
-        let known = node.files.formats.filter { formats.contains($0) || $0 == ChunkFormat.portable }
-        let subject = ExportTable.Subject(shard: shard, formats: known, isFrozen: isFrozen, isWhole: isWhole)
+        let subject = ExportStore.Subject(shard: shard, isFrozen: isFrozen, isWhole: isWhole)
         func open() async throws -> ExportOffer {
-            try await node.exports.open(subject) { [self] directory, wanted in
-                try node.noticingDamage { try export(shard, as: wanted, to: directory) }
-            }
+            try await node.exports.export(for: ticket, of: subject, on: node) { try self.exportSource(of: shard) }
         }
         // The receiver of a frozen or staged shard compares it with hashes that a quorum has confirmed.
         guard let index, !isFrozen, try needsQuorum() else { return try await open() }
@@ -180,52 +178,47 @@ package final class MoveSource: Sendable {
 
     private func needsQuorum() throws -> Bool { try node.activeVersion().supports(.quorumConfirmation) }
 
-    /// Writes the shard's family, if it has any rows, into `directory/0`.
-    private func export(
-        _ shard: ShardEpoch, as wanted: @escaping @Sendable () -> String?, to directory: String
-    ) throws -> ExportStore.Contents {
+    private func exportSource(of shard: ShardEpoch) throws -> ExportSource {
         let replica = try node.runningReplica()
         let snapshot = try node.engine.snapshot()
-        var isStreamed = false
-        defer { if !isStreamed { snapshot.close() } }
         let reader = GroupReader(node.layout, in: snapshot)
         guard let copy = try reader.copy(of: shard, missing: replica.status.waitsFor) else {
             throw Self.notMoving(shard)
         }
-        guard case .family(let family) = copy.rows else {
-            return .init(header: bigEndianBytes(copy.through), manifests: [])
-        }
-        let size = try node.engine.statistics(of: family).bytes
-        let format = wanted() ?? ChunkFormat.portable
+        var source = ExportSource(snapshot: snapshot, families: [], header: bigEndianBytes(copy.through))
+        guard case .family(let family) = copy.rows else { return source }
+        source.families = [family]
+        let (size, began) = (try node.engine.statistics(of: family).bytes, node.runtime.now)
         // Clients may be waiting for a frozen shard, so its export does not pause.
-        let (isServed, began) = (try reader.frozen(shard) == nil, node.runtime.now)
-        let restsUntil = isServed && node.engine.capabilities.snapshotsMayLinger ? began + TransferPace.restingMax : 0
-        let (progress, isConfirmedByQuorum) = (TransferProgress(), try needsQuorum())
-        meter.watch(shard, .exporting) { (progress.copied, size) }
-        defer { meter.end(shard) }
-        let contents = try node.export(
-            [family], ofAbout: size, from: snapshot, header: bigEndianBytes(copy.through), formats: [format],
-            to: directory
-        ) { [self] (slice, bytes) throws(EngineError) in
-            progress.set(progress.copied + UInt64(bytes), of: size)
-            guard wanted() == format else { throw .unsupported("\(format), which not all receivers support") }
-            let (pace, now) = (node.pacer.pace, node.runtime.now)
-            if isServed, pace.servesOnlyLeaving {
-                waiting.source.withLock { $0.brake.curb(shard.shard, of: size, exportedSince: began, now: now) }
-                let current = try node.engine.snapshot()
-                defer { current.close() }
-                try chargeWriters(of: shard.shard, GroupReader(node.layout, in: current))
+        if try reader.frozen(shard) == nil {
+            source.didProduce = { try self.throttle(shard.shard, of: size, exportedSince: began, after: $0) }
+        }
+        let isConfirmedByQuorum = try needsQuorum()
+        source.didFinish = { [self] manifests in
+            let (reader, hash) = (GroupReader(node.layout, in: snapshot), manifests[0].contentHash)
+            if isConfirmedByQuorum {
+                comparer.witness.keep(try MigrationBase(shard, exportedAs: hash, in: reader))
+            } else {
+                let sight = try SourceCall.Sight(shard, exportedAs: hash, in: reader)
+                waiting.source.withLock { $0.learn(sight, of: shard) }
             }
-            if now < restsUntil, pace.yields { pace.rest.take(after: slice, isCrowded: pace.isCrowded) }
         }
-        let hash = contents.manifests[0].contentHash
-        if isConfirmedByQuorum {
-            comparer.witness.keep(try MigrationBase(shard, exportedAs: hash, in: reader))
-        } else {
-            let sight = try SourceCall.Sight(shard, exportedAs: hash, in: reader)
-            waiting.source.withLock { $0.learn(sight, of: shard) }
+        return source
+    }
+
+    /// Slows the shard's writers if the node has no other clients, and otherwise the export. It blocks.
+    private func throttle(_ shard: ShardID, of size: UInt64, exportedSince began: Milliseconds, after slice: Duration)
+        throws
+    {
+        let (pace, now) = (node.pacer.pace, node.runtime.now)
+        if pace.servesOnlyLeaving {
+            waiting.source.withLock { $0.brake.curb(shard, of: size, exportedSince: began, now: now) }
+            let current = try node.engine.snapshot()
+            defer { current.close() }
+            try node.noticingDamage { try chargeWriters(of: shard, GroupReader(node.layout, in: current)) }
         }
-        isStreamed = contents.stream != nil
-        return contents
+        if pace.yields, node.engine.capabilities.snapshotsMayLinger, now < began + TransferPace.restingMax {
+            pace.rest.take(after: slice, isCrowded: pace.isCrowded)
+        }
     }
 }

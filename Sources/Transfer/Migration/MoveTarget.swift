@@ -11,11 +11,12 @@ internal import Synchronization
 package final class MoveTarget: Sendable {
     private let node: any ShardNode
     private let state = Mutex(State())
-    package let meter: CopyMeter = CopyMeter()
 
     private struct State {
         var desk = TargetDesk()
         var progress: [ShardEpoch: TransferProgress] = [:]
+        /// Copies whose request was cancelled, as by an election. The next request resumes them.
+        var suspended: [(shard: ShardEpoch, fetch: ExportFetch<FamilyImport>, until: Milliseconds)] = []
     }
 
     package init(node: any ShardNode) { self.node = node }
@@ -26,10 +27,11 @@ package final class MoveTarget: Sendable {
     }
 
     package var transfers: [NodeStatus.Transfer] {
-        state.withLock { $0.progress }.sorted { $0.key.shard < $1.key.shard }.map { shard, progress in
+        state.withLock { $0.progress.mapValues(\.current) }.sorted { $0.key.shard < $1.key.shard }.map {
+            shard, progress in
             NodeStatus.Transfer(
-                shard: shard.shard, epoch: shard.epoch, copiedBytes: min(progress.copied, progress.total),
-                totalBytes: progress.total)
+                shard: shard.shard, epoch: shard.epoch, copiedBytes: progress.copiedBytes,
+                totalBytes: progress.totalBytes)
         }
     }
 
@@ -66,10 +68,7 @@ package final class MoveTarget: Sendable {
                 let missing = replica.status.waitsFor
                 if missing == nil || missing == StagedShard.name(order.shard) { replica.tryStagedAgain() }
                 return false
-            case .fetch:
-                let progress = TransferProgress()
-                state.withLock { $0.progress[order.shard] = progress }
-                try await bring(call, replica, progress)
+            case .fetch: try await copy(call, replica)
             case .follow(let index): try await follow(&call, after: index, replica)
             case .take(let page, let copy): try await take(page, into: copy, call, replica)
             case .discard(let error):
@@ -129,150 +128,114 @@ package final class MoveTarget: Sendable {
         }
     }
 
-    /// The files of a shard, from the first group that has them. Throws the first group's error.
-    private func fetch(
-        _ shard: ShardEpoch, isWhole: Bool = false, from holders: [SourceGroup], formats: [String],
-        into directory: String,
-        _ progress: TransferProgress = TransferProgress()
-    ) async throws -> (ExportFetch.Fetched, from: GroupID) {
-        var first: TransferError?
-        for var holder in holders {
-            holder.addresses = state.withLock { $0.desk.inOrder(holder.addresses, for: shard) }
-            let fetch = ExportFetch(
-                .shard(shard, isWhole: isWhole), from: holder, formats: formats, into: directory, on: node,
-                progress: progress)
-            do { return (try await fetch.run(), holder.party.gid) } catch let error as TransferError {
-                if error.lacksSpace { throw error }
-                if error.isBusy { throw KvError(.busy, error.description, retryAfterMilliseconds: 500) }
-                first = first ?? error
+    /// Loads the shard from the source, or else from another member, and stages it.
+    private func copy(_ call: StageCall, _ replica: any RaftReplica) async throws {
+        let shard = call.order.shard
+        let fetch = await makeFetch(call, replica.status.membership)
+        state.withLock { $0.progress[shard] = fetch.progress }
+        let resumedBytes = fetch.progress.current.copiedBytes
+        let (offer, loaded): (ExportOffer, FamilyImport)
+        do { (offer, loaded) = try await fetch.run() } catch {
+            if error is CancellationError {
+                state.withLock { $0.suspended.append((shard, fetch, node.runtime.now + ExportStore.idleTimeout)) }
+            } else if refusal(in: error)?.code == .copyDiffers {
+                state.withLock { $0.desk.noteDamage(of: shard, from: fetch.senders[0].address) }
+            } else if let error = error as? TransferError, error.isBusy {
+                throw KvError(.busy, error.description, retryAfterMilliseconds: 500)
             }
+            throw error
         }
-        throw first ?? TransferError("no node has shard \(shard.shard)")
+        let sender = fetch.senders[0].party.gid
+        do {
+            guard let through = offer.header.withUnsafeBytes({ bigEndianNumber($0) }), offer.familyCount <= 1 else {
+                throw TransferError("group \(sender) sent an invalid export")
+            }
+            try await node.runtime.offload { try self.stage(loaded, as: shard, through: through, replica) }
+            node.log.info(
+                "copied shard \(shard.shard) from group \(sender)",
+                metadata: [
+                    "epoch": "\(shard.epoch)", "form": "\(offer.manifests.first?.format ?? "none")",
+                    "as of": "\(through)", "bytes resumed": "\(resumedBytes)",
+                ])
+        } catch {
+            loaded.discard()
+            throw error
+        }
     }
 
-    /// Keeps the files of a frozen shard for unreachable members, if they fit.
+    private func makeFetch(_ call: StageCall, _ membership: Membership) async -> ExportFetch<FamilyImport> {
+        let order = call.order
+        if let fetch = takeSuspended(where: { shard, _ in shard == order.shard }).first {
+            // Without the source, a copy from before the freeze cannot catch up.
+            if order.goal != .kept { return fetch }
+            fetch.discard()
+        }
+        await node.runtime.failpoint("before-fetch")
+        // All members share one export, in whichever order they ask.
+        let terms = ExportTerms(
+            formats: await node.commonFormats(probing: call.hasTime),
+            receivers: call.hasTime ? max(1, membership.members.count) : 1)
+        let holders = order.holders(own: node.party, membership, node.id).map { holder in
+            SourceGroup(
+                party: holder.party, addresses: state.withLock { $0.desk.inOrder(holder.addresses, for: order.shard) })
+        }
+        return ExportFetch(.shard(order.shard, isWhole: false), from: holders, terms: terms, on: node) { [node] in
+            FamilyImport(format: $0.format, call.hasTime ? .servingShard : .frozenShard, on: node)
+        }
+    }
+
+    private func takeSuspended(where isTaken: (ShardEpoch, _ until: Milliseconds) -> Bool)
+        -> [ExportFetch<FamilyImport>]
+    {
+        state.withLock { state in
+            defer { state.suspended.removeAll { isTaken($0.shard, $0.until) } }
+            return state.suspended.filter { isTaken($0.shard, $0.until) }.map(\.fetch)
+        }
+    }
+
+    private func stage(_ loaded: FamilyImport, as shard: ShardEpoch, through: LogIndex, _ replica: any RaftReplica)
+        throws
+    {
+        let (name, family) = (StagedShard.name(shard), loaded.families.first)
+        let sessions = try family.map { try ShardRows.sessions(of: $0, in: node.engine.snapshot()) }
+        var copy = StagedShard(hashes: loaded.hashes.first ?? ShardHashes(), sessions: sessions ?? 0)
+        copy.through = through
+        try replica.discardStaged([name], noted: nil)
+        try replica.stage(name, StagedFamily(family: family, note: copy.encoded))
+    }
+
+    /// Keeps the batches of a frozen shard for unreachable members, if they fit.
     func keep(_ order: StageOrder, for members: Int) async {
         guard state.withLock({ $0.desk.beginKeeping(order.shard) }) else { return }
-        let (staging, source) = (node.files.directories, SourceGroup(party: order.source, addresses: order.addresses))
+        let fetch = ExportFetch(
+            .shard(order.shard, isWhole: true), from: [SourceGroup(party: order.source, addresses: order.addresses)],
+            terms: ExportTerms(formats: [ChunkFormat.portable], receivers: 1), on: node
+        ) { [self] offer in
+            try checkMayKeep(offer.size.bytes, isStored: false)
+            return try BatchFiles(on: node)
+        }
+        var files: BatchFiles?
         do {
-            let (bytes, room) = (try await size(of: order.shard.shard), node.transferSpace.disk.diskFreeBytes ?? .max)
-            guard node.exports.mayKeep(bytes, free: room - min(room, bytes)) else { throw Self.tooMuchKept }
-            let directory = try staging.make("kept")
-            var isKept = false
-            defer { if !isKept { staging.removeSoon(directory) } }
-            let (files, _) = try await fetch(
-                order.shard, isWhole: true, from: [source], formats: [ChunkFormat.portable], into: directory)
-            guard order.isAll(files.manifests.first?.contentHash) else {
+            let (offer, stored) = try await fetch.run()
+            files = stored
+            guard order.isAll(offer.manifests.first?.contentHash) else {
                 throw TransferError("the received data differs from the frozen shard")
             }
-            let free = node.transferSpace.disk.diskFreeBytes ?? .max
-            isKept = node.exports.keep(order.shard, files, at: directory, for: members, free: free)
-            guard isKept else { throw Self.tooMuchKept }
+            try checkMayKeep(offer.size.bytes, isStored: true)
+            node.exports.keep(order.shard, offer, in: stored.directory, for: members, on: node)
             node.log.info("keeping the files of shard \(order.shard.shard) for unreachable members")
         } catch {
+            fetch.discard()
+            files?.discard()
             node.log.info("members that lack shard \(order.shard.shard) will need a snapshot: \(reason(of: error))")
         }
     }
 
-    private static let tooMuchKept = TransferError("not enough free space to keep more exports")
-
-    /// Bytes of a shard that is served here, as the engine estimates them.
-    private func size(of shard: ShardID) async throws -> UInt64 {
-        guard let family = try await node.view({ try $0.family(shard) }) else { return 0 }
-        // SQLite may scan the family.
-        return try await node.runtime.offload(at: .low) { [node] in try node.storedBytes(of: [family]) }
-    }
-
-    private func bring(
-        _ call: StageCall, _ replica: any RaftReplica, _ progress: TransferProgress
-    ) async throws {
-        let (order, staging) = (call.order, node.files.directories)
-        let directory = try staging.resume(Self.stagingName(order.shard))
-        // After a cancellation, the next request resumes the transfer.
-        var isFetched = false
-        defer { if Task.isCancelled, !isFetched { staging.leave(directory) } else { staging.removeSoon(directory) } }
-        meter.watch(order.shard, .transferring) { (progress.copied, progress.total) }
-        defer { meter.end(order.shard) }
-        await node.runtime.failpoint("before-fetch")
-        // All members share one export, in whichever order they ask.
-        let formats = await node.commonFormats(probing: call.hasTime)
-        let (fetched, holder) = try await fetch(
-            order.shard, from: order.holders(own: node.party, replica.status.membership, node.id), formats: formats,
-            into: directory, progress)
-        isFetched = true
-        guard let through = fetched.header.withUnsafeBytes({ bigEndianNumber($0) }) else {
-            throw TransferError("group \(holder) sent an export without a log index")
+    private func checkMayKeep(_ bytes: UInt64, isStored: Bool) throws {
+        let free = node.transferSpace.disk.diskFreeBytes ?? .max
+        guard node.exports.mayKeep(bytes, free: isStored ? free : free - min(free, bytes)) else {
+            throw TransferError("not enough free space to keep more exports")
         }
-        let (name, manifest) = (StagedShard.name(order.shard), fetched.manifests.first)
-        defer { withExtendedLifetime(fetched.reservation) {} }
-        let suspect: @Sendable () -> Void = { [self] in
-            state.withLock { $0.desk.noteDamage(of: order.shard, from: fetched.sender) }
-        }
-        let family = try await node.runtime.offload(at: node.pacer.pace.priority) {
-            try manifest.map { try self.load($0, of: order.shard, from: "\(directory)/0", wasDamaged: suspect) }
-        }
-        do {
-            try await node.runtime.offload(at: node.pacer.pace.priority) {
-                var copy = StagedShard(hashes: ShardHashes(), sessions: 0)
-                if let family, let manifest { copy = try self.verify(family, manifest, call, wasDamaged: suspect) }
-                copy.through = through
-                try replica.discardStaged([name], noted: nil)
-                try replica.stage(name, StagedFamily(family: family, note: copy.encoded))
-            }
-        } catch {
-            if let family { replica.discard([family]) }
-            throw error
-        }
-        node.log.info(
-            "copied shard \(order.shard.shard) from group \(holder)",
-            metadata: [
-                "epoch": "\(order.shard.epoch)", "form": "\(manifest?.format ?? "none")", "as of": "\(through)",
-                "bytes resumed": "\(fetched.resumedBytes)",
-            ])
-    }
-
-    private static func stagingName(_ shard: ShardEpoch) -> String { "\(shard.shard).\(shard.epoch)" }
-
-    /// Some engines verify the content hash themselves. Damaged files raise no alarm, and are fetched again.
-    private func load(
-        _ manifest: FamilyManifest, of shard: ShardEpoch, from directory: String, wasDamaged: () -> Void
-    ) throws -> FamilyID {
-        do throws(EngineError) {
-            return try node.load(manifest, from: directory) { family in
-                meter.watch(shard, .loading) { [node] in
-                    let keys = min((try? node.engine.statistics(of: family).keys) ?? 0, manifest.keys)
-                    return (manifest.bytes / max(1, manifest.keys) * keys, manifest.bytes)
-                }
-            }
-        } catch {
-            guard case .corruption = error else { throw error }
-            wasDamaged()
-            guard node.files.areIntact(manifest, in: directory) else { throw error }
-            throw alarming(KvError(.copyDiffers, error.description))
-        }
-    }
-
-    /// Reads the loaded rows back, and compares their hash with the sender's.
-    private func verify(_ family: FamilyID, _ manifest: FamilyManifest, _ call: StageCall, wasDamaged: () -> Void)
-        throws
-        -> StagedShard
-    {
-        let found = try node.pacer.hashes(of: family, in: node.engine, hasTime: call.hasTime) { bytes in
-            meter.watch(call.order.shard, .verifying) { (bytes, manifest.bytes) }
-        }
-        if let refusal = call.refusal(ofLoaded: found, sent: manifest.contentHash) {
-            wasDamaged()
-            throw alarming(refusal)
-        }
-        let snapshot = try node.engine.snapshot()
-        defer { snapshot.close() }
-        return StagedShard(hashes: found, sessions: try ShardRows.sessions(of: family, in: snapshot))
-    }
-
-    /// The files are intact but the rows differ, so a disk or an engine is faulty.
-    private func alarming(_ refusal: KvError) -> KvError {
-        node.log.critical("\(refusal.message); the copy is discarded, and the source keeps its data")
-        return refusal
     }
 
     /// Discards the copies that no log entry can map any more. Returns the undecided migrations.
@@ -286,7 +249,8 @@ package final class MoveTarget: Sendable {
                 let stale = try reader.staleStagedShards()
                 try replica.discardStaged(desk.removable(stale).map(StagedShard.name), noted: nil)
                 let undecided = try reader.undecided()
-                node.files.directories.removeLeftovers(but: undecided.map(Self.stagingName))
+                let now = node.runtime.now
+                for fetch in self.takeSuspended(where: { !undecided.contains($0) || $1 <= now }) { fetch.discard() }
                 return undecided
             }
         } catch {

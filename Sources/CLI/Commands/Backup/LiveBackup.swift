@@ -109,7 +109,10 @@ struct LiveBackup: Sendable {
         _ gid: GroupID, _ addresses: [String], to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves
     ) async throws {
         for attempt in 1... {
-            do { return try await copyOnce(gid, addresses, to: save, clusterID, hold) } catch {
+            // A retry waits for the confirmation first, so that a refusal leads to the next leader.
+            let client = ExportClient(
+                security: security, streams: attempt == 1 && since == nil && rate.bytesPerSecond == nil)
+            do { return try await copyOnce(gid, addresses, from: client, to: save, clusterID, hold) } catch {
                 guard let lost = error as? LostCopy else { throw error }
                 guard attempt < Self.attemptsMax, !Task.isCancelled else { throw lost.why }
                 let group = gid == .controller ? "the controller" : "group \(gid)"
@@ -124,10 +127,10 @@ struct LiveBackup: Sendable {
     }
 
     private func copyOnce(
-        _ gid: GroupID, _ addresses: [String], to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves
+        _ gid: GroupID, _ addresses: [String], from client: ExportClient, to save: SaveLive, _ clusterID: [UInt8],
+        _ hold: HeldMoves
     ) async throws {
         try hold.check()
-        let client = ExportClient(security: security)
         let copy = try await client.openFromLeader(addresses, gid: gid, clusterID: clusterID)
         do { try await save.add(copy, from: client) } catch {
             guard error is ClientError || error is ExportLost else { throw error }

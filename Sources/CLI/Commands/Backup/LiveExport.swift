@@ -40,6 +40,9 @@ struct LiveExport: GroupExport {
     var nodeId: UInt64 { copy.source.id }
     var servedAs: String { copy.source.leads ? "leader" : "follower" }
     var header: [UInt8] { copy.header }
+    var outline: (families: Int, estimatedBytes: UInt64)? { copy.outline }
+
+    func finished() async throws -> LiveExport { try await LiveExport(client, client.finish(copy)) }
 
     func read(family: Int, file: Int, offset: UInt64, length: UInt64) async throws -> [UInt8] {
         do throws(ClientError) {
@@ -145,7 +148,7 @@ enum LiveSave {
                 let why = status.obstacle?.sentence ?? "it is starting"
                 throw ClientError(.unavailable, "the node at \(endpoint) refused the export: \(why)")
             }
-            let client = ExportClient(security: security)
+            let client = ExportClient(security: security, streams: rate.bytesPerSecond == nil)
             let copy = try await client.open(
                 at: endpoint, gid: status.gid, clusterID: status.clusterID)
             let save = try SaveLive(

@@ -7,7 +7,7 @@ internal import Keyspace
 
 /// Follows one migration for `controller move --wait`, and prints its progress to standard error.
 struct MoveWaiter {
-    private static let pollInterval: Duration = .milliseconds(500)
+    private static let pollInterval: Duration = .milliseconds(400)
     /// An unchanged line is repeated after this time.
     private static let silenceMax: Duration = .seconds(10)
 
@@ -24,7 +24,8 @@ struct MoveWaiter {
         while true {
             let line: String
             if let move = config.map.row(shard)?.move, move.to == target {
-                let nodes = await nodes(of: move, in: config.map, statuses)
+                let nodes = await statuses.promptStatuses(
+                    of: [move.from, move.to].flatMap { config.map.groups[$0]?.addresses ?? [] })
                 estimate.record(
                     nodes.flatMap(\.copySteps).filter { $0.shard == shard && $0.epoch == move.epoch },
                     now: UInt64((.now - start) / .milliseconds(1)))
@@ -57,25 +58,6 @@ struct MoveWaiter {
         }
     }
 
-    /// Leaves out the nodes that do not respond promptly.
-    private func nodes(of move: ShardMap.Move, in map: ShardMap, _ client: StatusClient) async -> [NodeStatus] {
-        let addresses = [move.from, move.to].flatMap { map.groups[$0]?.addresses ?? [] }
-        return await withTaskGroup(of: [NodeStatus]?.self) { tasks in
-            for address in addresses { tasks.addTask { (try? await [client.node(address)]) ?? [] } }
-            tasks.addTask {
-                try? await Task.sleep(for: Self.pollInterval * 2)
-                return nil
-            }
-            defer { tasks.cancelAll() }
-            var nodes: [NodeStatus] = []
-            for _ in addresses {
-                guard case let response?? = await tasks.next() else { break }
-                nodes += response
-            }
-            return nodes
-        }
-    }
-
     private func describe(_ move: ShardMap.Move, _ nodes: [NodeStatus], _ estimate: CopyEstimate) -> String {
         let ledGroups = nodes.filter { $0.role == .leader }.map(\.gid)
         if let gid = [move.from, move.to].first(where: { !ledGroups.contains($0) }) {
@@ -95,11 +77,7 @@ struct MoveWaiter {
 
     private func describe(_ estimate: CopyEstimate) -> String {
         guard let step = estimate.step else { return "copying" }
-        let percent = Int(100 * Double(step.doneBytes) / Double(step.totalBytes))
-        var line = "step \(step.kind.rawValue) of \(NodeStatus.CopyStep.Kind.allCases.count), \(step.kind): "
-        line += "\(humanBytes(step.doneBytes)) of \(humanBytes(step.totalBytes)) (\(percent)%)"
-        if let rate = estimate.bytesPerSecond { line += ", \(humanBytes(rate))/s" }
-        if let seconds = estimate.remainingSeconds { line += ", \(decimal(seconds.rounded(.up), 0)) s left" }
-        return line
+        return "\(step.kind): "
+            + progressText(step.doneBytes, of: step.totalBytes, bytesPerSecond: estimate.bytesPerSecond)
     }
 }

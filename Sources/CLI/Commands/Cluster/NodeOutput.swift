@@ -92,6 +92,7 @@ struct NodeOutput: Encodable {
     var logTimeMs: UInt64?
     var shards: [ShardOutput]?
     var arriving: [ArrivalOutput]?
+    var rebuild: NodeStatus.Rebuild?
 
     init(_ node: AskedNode) { self.init(node, among: [node]) }
 
@@ -127,6 +128,7 @@ struct NodeOutput: Encodable {
         snapshotsInstalled = status.snapshotsInstalled
         snapshotsSent = status.snapshotsSent
         condition = status.problem ?? Self.clock(status)
+        rebuild = status.rebuild
         conditionReason = status.obstacle?.reason
         logTimeMs = status.logTimeMs == 0 ? nil : status.logTimeMs
         let contents = ReplicaContents(of: status.gid, among: nodes)
@@ -159,7 +161,7 @@ func nodesText(_ nodes: [AskedNode]) -> String {
             "\(output.id)", output.address, output.role, "\(output.term)", "\(output.commitIndex)",
             "\(output.lastApplied)", humanBytes(output.storageBytes), output.engine ?? "",
             "\(output.snapshotsInstalled ?? 0)", output.build ?? "",
-            output.condition
+            node.status?.rebuildText ?? output.condition
                 ?? (output.finalizationPending == true ? "finalization pending: some data protections are off" : ""),
         ]
     }

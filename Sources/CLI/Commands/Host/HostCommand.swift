@@ -47,7 +47,8 @@ struct HostCommand: AsyncParsableCommand {
             guard let listing = health.observation.hosts else {
                 throw ClientError(.failedPrecondition, HostListing.absence)
             }
-            try listing.overview.write(as: cluster.format, problems: health.problems)
+            let progress = health.observation.members.values.joined().compactMap { $0.status?.rebuildLine }
+            try listing.overview.write(as: cluster.format, problems: health.problems, progress: progress.sorted())
         }
     }
 

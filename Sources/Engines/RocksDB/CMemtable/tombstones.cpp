@@ -5,7 +5,12 @@
 #include <rocksdb/perf_level.h>
 
 uint64_t flotilla_rocksdb_skipped_tombstones(void) {
-    if (rocksdb::GetPerfLevel() < rocksdb::kEnableCount) rocksdb::SetPerfLevel(rocksdb::kEnableCount);
-    return rocksdb::get_perf_context()->internal_delete_skipped_count;
+    // This runs twice for each row, and the library's own thread-local variables are slow to reach.
+    static thread_local const rocksdb::PerfContext *context = nullptr;
+    if (context == nullptr) {
+        if (rocksdb::GetPerfLevel() < rocksdb::kEnableCount) rocksdb::SetPerfLevel(rocksdb::kEnableCount);
+        context = rocksdb::get_perf_context();
+    }
+    return context->internal_delete_skipped_count;
 }
 #endif

@@ -2,24 +2,17 @@ internal import Bytes
 package import GRPCCore
 internal import GRPCProtobuf
 
-/// An encoded `flotilla.v1.ExportPiece`. File data is read into it and written from it without a copy.
+/// An encoded `flotilla.v1.ExportPiece`. It copies the data less often than the generated type.
 package struct ExportPieceFrame: Sendable {
     package let encoded: [UInt8]
     private let range: Range<Int>
 
     package var data: ArraySlice<UInt8> { encoded[range] }
 
-    /// - Parameter fill: writes at most `capacity` bytes of data, and returns their number.
-    package init(capacity: Int, fill: (UnsafeMutableRawBufferPointer) throws -> Int) rethrows {
-        let header = Self.header(capacity)
-        var bytes = try [UInt8](unsafeUninitializedCapacity: header.count + capacity) { buffer, count in
-            let raw = UnsafeMutableRawBufferPointer(buffer)
-            raw.copyBytes(from: header)
-            count = try header.count + fill(.init(rebasing: raw[header.count..<header.count + capacity]))
-        }
-        let count = bytes.count - header.count
-        if count < capacity { bytes.replaceSubrange(..<header.count, with: Self.header(count)) }
-        (encoded, range) = (bytes, bytes.count - count..<bytes.count)
+    package init(data: ArraySlice<UInt8>) {
+        var bytes = Self.header(data.count)
+        bytes += data
+        (encoded, range) = (bytes, bytes.count - data.count..<bytes.count)
     }
 
     package init(encoded: [UInt8]) throws {

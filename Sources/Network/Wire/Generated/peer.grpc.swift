@@ -74,6 +74,19 @@ public enum Flotilla_V1_Peer: Sendable {
                 type: .serverStreaming
             )
         }
+        /// Namespace for "FinishExport" metadata.
+        public enum FinishExport: Sendable {
+            /// Request type for "FinishExport".
+            public typealias Input = Flotilla_V1_FinishExportRequest
+            /// Response type for "FinishExport".
+            public typealias Output = Flotilla_V1_Export
+            /// Descriptor for "FinishExport".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Peer"),
+                method: "FinishExport",
+                type: .unary
+            )
+        }
         /// Namespace for "CloseExport" metadata.
         public enum CloseExport: Sendable {
             /// Request type for "CloseExport".
@@ -184,6 +197,7 @@ public enum Flotilla_V1_Peer: Sendable {
             TakeSnapshot.descriptor,
             OpenExport.descriptor,
             ReadExport.descriptor,
+            FinishExport.descriptor,
             CloseExport.descriptor,
             Identify.descriptor,
             PrepareShard.descriptor,
@@ -258,8 +272,8 @@ extension Flotilla_V1_Peer {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-        /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+        /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+        /// > the sender produces them. A read after a family's last batch returns no data.
         ///
         /// - Parameters:
         ///   - request: A streaming request of `Flotilla_V1_OpenExportRequest` messages.
@@ -286,6 +300,24 @@ extension Flotilla_V1_Peer {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_ReadExportRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ExportPiece>
+
+        /// Handle the "FinishExport" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_FinishExportRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_Export` messages.
+        func finishExport(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_FinishExportRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_Export>
 
         /// Handle the "CloseExport" method.
         ///
@@ -479,8 +511,8 @@ extension Flotilla_V1_Peer {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-        /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+        /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+        /// > the sender produces them. A read after a family's last batch returns no data.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Flotilla_V1_OpenExportRequest` message.
@@ -507,6 +539,24 @@ extension Flotilla_V1_Peer {
             request: GRPCCore.ServerRequest<Flotilla_V1_ReadExportRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_ExportPiece>
+
+        /// Handle the "FinishExport" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_FinishExportRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_Export` message.
+        func finishExport(
+            request: GRPCCore.ServerRequest<Flotilla_V1_FinishExportRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_Export>
 
         /// Handle the "CloseExport" method.
         ///
@@ -699,8 +749,8 @@ extension Flotilla_V1_Peer {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-        /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+        /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+        /// > the sender produces them. A read after a family's last batch returns no data.
         ///
         /// - Parameters:
         ///   - request: A `Flotilla_V1_OpenExportRequest` message.
@@ -728,6 +778,24 @@ extension Flotilla_V1_Peer {
             response: GRPCCore.RPCWriter<Flotilla_V1_ExportPiece>,
             context: GRPCCore.ServerContext
         ) async throws
+
+        /// Handle the "FinishExport" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_FinishExportRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_Export` to respond with.
+        func finishExport(
+            request: Flotilla_V1_FinishExportRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_Export
 
         /// Handle the "CloseExport" method.
         ///
@@ -923,6 +991,17 @@ extension Flotilla_V1_Peer.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Flotilla_V1_Peer.Method.FinishExport.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_FinishExportRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_Export>(),
+            handler: { request, context in
+                try await self.finishExport(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Flotilla_V1_Peer.Method.CloseExport.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CloseExportRequest>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CloseExportResponse>(),
@@ -1047,6 +1126,17 @@ extension Flotilla_V1_Peer.ServiceProtocol {
             context: context
         )
         return response
+    }
+
+    public func finishExport(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_FinishExportRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_Export> {
+        let response = try await self.finishExport(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
     }
 
     public func closeExport(
@@ -1198,6 +1288,19 @@ extension Flotilla_V1_Peer.SimpleServiceProtocol {
                 )
                 return [:]
             }
+        )
+    }
+
+    public func finishExport(
+        request: GRPCCore.ServerRequest<Flotilla_V1_FinishExportRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_Export> {
+        return GRPCCore.ServerResponse<Flotilla_V1_Export>(
+            message: try await self.finishExport(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
         )
     }
 
@@ -1365,8 +1468,8 @@ extension Flotilla_V1_Peer {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-        /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+        /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+        /// > the sender produces them. A read after a family's last batch returns no data.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Flotilla_V1_OpenExportRequest` message.
@@ -1402,6 +1505,29 @@ extension Flotilla_V1_Peer {
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_ExportPiece>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.StreamingClientResponse<Flotilla_V1_ExportPiece>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "FinishExport" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_FinishExportRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_FinishExportRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_Export` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func finishExport<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_FinishExportRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_FinishExportRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_Export>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_Export>) async throws -> Result
         ) async throws -> Result where Result: Sendable
 
         /// Call the "CloseExport" method.
@@ -1674,8 +1800,8 @@ extension Flotilla_V1_Peer {
         ///
         /// > Source IDL Documentation:
         /// >
-        /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-        /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+        /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+        /// > the sender produces them. A read after a family's last batch returns no data.
         ///
         /// - Parameters:
         ///   - request: A request containing a single `Flotilla_V1_OpenExportRequest` message.
@@ -1726,6 +1852,40 @@ extension Flotilla_V1_Peer {
             try await self.client.serverStreaming(
                 request: request,
                 descriptor: Flotilla_V1_Peer.Method.ReadExport.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "FinishExport" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_FinishExportRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_FinishExportRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_Export` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func finishExport<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_FinishExportRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_FinishExportRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_Export>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_Export>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Peer.Method.FinishExport.descriptor,
                 serializer: serializer,
                 deserializer: deserializer,
                 options: options,
@@ -2069,8 +2229,8 @@ extension Flotilla_V1_Peer.ClientProtocol {
     ///
     /// > Source IDL Documentation:
     /// >
-    /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-    /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+    /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+    /// > the sender produces them. A read after a family's last batch returns no data.
     ///
     /// - Parameters:
     ///   - request: A request containing a single `Flotilla_V1_OpenExportRequest` message.
@@ -2113,6 +2273,35 @@ extension Flotilla_V1_Peer.ClientProtocol {
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_ReadExportRequest>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_ExportPiece>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "FinishExport" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_FinishExportRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func finishExport<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_FinishExportRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_Export>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.finishExport(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_FinishExportRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_Export>(),
             options: options,
             onResponse: handleResponse
         )
@@ -2422,8 +2611,8 @@ extension Flotilla_V1_Peer.ClientProtocol {
     ///
     /// > Source IDL Documentation:
     /// >
-    /// > Families in motion, for snapshots and moves alike: the receiver says in which forms it takes them, the sender writes
-    /// > them into files at disk speed, and the receiver reads the files, from where it stopped if a connection broke.
+    /// > Transfers, for Raft snapshots, migrations, repairs and backups. The receiver reads each family's batches in order while
+    /// > the sender produces them. A read after a family's last batch returns no data.
     ///
     /// - Parameters:
     ///   - message: request message to send.
@@ -2473,6 +2662,39 @@ extension Flotilla_V1_Peer.ClientProtocol {
             metadata: metadata
         )
         return try await self.readExport(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "FinishExport" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > Returns the manifests, once the export is complete and the sender's group has confirmed it.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func finishExport<Result>(
+        _ message: Flotilla_V1_FinishExportRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_Export>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_FinishExportRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.finishExport(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -234,6 +234,9 @@ public nonisolated struct Flotilla_V1_OpenExportRequest: Sendable {
   /// The newest cluster version that the receiver's build supports; 0 means 2.
   public var newestVersion: UInt32 = 0
 
+  /// The number of receivers that will share the export. With 0, or before release 0.4.0, the response is that of FinishExport.
+  public var receivers: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_What: Equatable, Sendable {
@@ -316,11 +319,54 @@ public nonisolated struct Flotilla_V1_Export: Sendable {
   /// Of a Raft snapshot: the receiver may have the last independent copy, and saves its old rows first.
   public var needsSetAside: Bool = false
 
+  /// Set instead of the manifests and the two flags while the export is unconfirmed.
+  public var outline: Flotilla_V1_ExportOutline {
+    get {_outline ?? Flotilla_V1_ExportOutline()}
+    set {_outline = newValue}
+  }
+  /// Returns true if `outline` has been explicitly set.
+  public var hasOutline: Bool {self._outline != nil}
+  /// Clears the value of `outline`. Subsequent reads from it will return its default value.
+  public mutating func clearOutline() {self._outline = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _source: Flotilla_V1_ExportSource? = nil
+  fileprivate var _outline: Flotilla_V1_ExportOutline? = nil
+}
+
+public nonisolated struct Flotilla_V1_ExportOutline: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var format: String = String()
+
+  public var families: UInt32 = 0
+
+  public var estimatedBytes: UInt64 = 0
+
+  public var estimatedRows: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct Flotilla_V1_FinishExportRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var gid: UInt64 = 0
+
+  public var id: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 public nonisolated struct Flotilla_V1_ExportSource: Sendable {
@@ -1218,7 +1264,7 @@ nonisolated extension Flotilla_V1_Party: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".OpenExportRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0\u{2}\u{1f}repair\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{1}gid\0\u{3}snapshot_for\0\u{1}shard\0\u{1}formats\0\u{1}copy\0\u{1}identity\0\u{1}whole\0\u{3}newest_version\0\u{1}receivers\0\u{2}\u{1e}repair\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1266,6 +1312,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
       case 7: try { try decoder.decodeSingularBytesField(value: &self.identity) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.whole) }()
       case 9: try { try decoder.decodeSingularUInt32Field(value: &self.newestVersion) }()
+      case 10: try { try decoder.decodeSingularUInt32Field(value: &self.receivers) }()
       case 40: try {
         var v: Flotilla_V1_RepairCopy?
         var hadOneofValue = false
@@ -1321,6 +1368,9 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if self.newestVersion != 0 {
       try visitor.visitSingularUInt32Field(value: self.newestVersion, fieldNumber: 9)
     }
+    if self.receivers != 0 {
+      try visitor.visitSingularUInt32Field(value: self.receivers, fieldNumber: 10)
+    }
     try { if case .repair(let v)? = self.what {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 40)
     } }()
@@ -1335,6 +1385,7 @@ nonisolated extension Flotilla_V1_OpenExportRequest: SwiftProtobuf.Message, Swif
     if lhs.formats != rhs.formats {return false}
     if lhs.whole != rhs.whole {return false}
     if lhs.newestVersion != rhs.newestVersion {return false}
+    if lhs.receivers != rhs.receivers {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1417,7 +1468,7 @@ nonisolated extension Flotilla_V1_GroupCopy: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Export"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0\u{2}$unverified\0\u{3}needs_set_aside\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}header\0\u{1}manifests\0\u{1}source\0\u{1}outline\0\u{2}#unverified\0\u{3}needs_set_aside\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1429,6 +1480,7 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
       case 2: try { try decoder.decodeSingularBytesField(value: &self.header) }()
       case 3: try { try decoder.decodeRepeatedBytesField(value: &self.manifests) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._source) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._outline) }()
       case 40: try { try decoder.decodeSingularBoolField(value: &self.unverified) }()
       case 41: try { try decoder.decodeSingularBoolField(value: &self.needsSetAside) }()
       default: break
@@ -1453,6 +1505,9 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     try { if let v = self._source {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
     } }()
+    try { if let v = self._outline {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
     if self.unverified != false {
       try visitor.visitSingularBoolField(value: self.unverified, fieldNumber: 40)
     }
@@ -1469,6 +1524,87 @@ nonisolated extension Flotilla_V1_Export: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs._source != rhs._source {return false}
     if lhs.unverified != rhs.unverified {return false}
     if lhs.needsSetAside != rhs.needsSetAside {return false}
+    if lhs._outline != rhs._outline {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_ExportOutline: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ExportOutline"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}format\0\u{1}families\0\u{3}estimated_bytes\0\u{3}estimated_rows\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.format) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.families) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.estimatedBytes) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.estimatedRows) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.format.isEmpty {
+      try visitor.visitSingularStringField(value: self.format, fieldNumber: 1)
+    }
+    if self.families != 0 {
+      try visitor.visitSingularUInt32Field(value: self.families, fieldNumber: 2)
+    }
+    if self.estimatedBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.estimatedBytes, fieldNumber: 3)
+    }
+    if self.estimatedRows != 0 {
+      try visitor.visitSingularUInt64Field(value: self.estimatedRows, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_ExportOutline, rhs: Flotilla_V1_ExportOutline) -> Bool {
+    if lhs.format != rhs.format {return false}
+    if lhs.families != rhs.families {return false}
+    if lhs.estimatedBytes != rhs.estimatedBytes {return false}
+    if lhs.estimatedRows != rhs.estimatedRows {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_FinishExportRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".FinishExportRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.gid) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.gid != 0 {
+      try visitor.visitSingularUInt64Field(value: self.gid, fieldNumber: 1)
+    }
+    if self.id != 0 {
+      try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_FinishExportRequest, rhs: Flotilla_V1_FinishExportRequest) -> Bool {
+    if lhs.gid != rhs.gid {return false}
+    if lhs.id != rhs.id {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -623,11 +623,38 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
     set {_uniqueStorage()._refusesWrites = newValue}
   }
 
+  /// Set while it receives a Raft snapshot or a repair.
+  public var rebuild: Flotilla_V1_RebuildProgress {
+    get {_storage._rebuild ?? Flotilla_V1_RebuildProgress()}
+    set {_uniqueStorage()._rebuild = newValue}
+  }
+  /// Returns true if `rebuild` has been explicitly set.
+  public var hasRebuild: Bool {_storage._rebuild != nil}
+  /// Clears the value of `rebuild`. Subsequent reads from it will return its default value.
+  public mutating func clearRebuild() {_uniqueStorage()._rebuild = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+public nonisolated struct Flotilla_V1_RebuildProgress: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var copiedBytes: UInt64 = 0
+
+  /// An estimate.
+  public var totalBytes: UInt64 = 0
+
+  public var bytesPerSecond: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
 }
 
 /// One node's progress with the first copy of a migrating shard.
@@ -649,7 +676,7 @@ public nonisolated struct Flotilla_V1_CopyStep: Sendable {
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
-  /// The source exports, and each target replica does the rest.
+  /// Since release 0.4.0 the steps overlap, and nodes report only KIND_TRANSFERRING.
   public nonisolated enum Kind: SwiftProtobuf.Enum, Swift.CaseIterable {
     public typealias RawValue = Int
     case unspecified // = 0
@@ -1430,7 +1457,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1483,6 +1510,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _copySteps: [Flotilla_V1_CopyStep] = []
     var _transferredBytes: UInt64 = 0
     var _refusesWrites: Bool = false
+    var _rebuild: Flotilla_V1_RebuildProgress? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1543,6 +1571,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _copySteps = source._copySteps
       _transferredBytes = source._transferredBytes
       _refusesWrites = source._refusesWrites
+      _rebuild = source._rebuild
     }
   }
 
@@ -1611,6 +1640,7 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 74: try { try decoder.decodeRepeatedMessageField(value: &_storage._copySteps) }()
         case 75: try { try decoder.decodeSingularUInt64Field(value: &_storage._transferredBytes) }()
         case 76: try { try decoder.decodeSingularBoolField(value: &_storage._refusesWrites) }()
+        case 77: try { try decoder.decodeSingularMessageField(value: &_storage._rebuild) }()
         default: break
         }
       }
@@ -1773,6 +1803,9 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       if _storage._refusesWrites != false {
         try visitor.visitSingularBoolField(value: _storage._refusesWrites, fieldNumber: 76)
       }
+      try { if let v = _storage._rebuild {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 77)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1832,10 +1865,51 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._copySteps != rhs_storage._copySteps {return false}
         if _storage._transferredBytes != rhs_storage._transferredBytes {return false}
         if _storage._refusesWrites != rhs_storage._refusesWrites {return false}
+        if _storage._rebuild != rhs_storage._rebuild {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension Flotilla_V1_RebuildProgress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".RebuildProgress"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}copied_bytes\0\u{3}total_bytes\0\u{3}bytes_per_second\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.copiedBytes) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.totalBytes) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.bytesPerSecond) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.copiedBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.copiedBytes, fieldNumber: 1)
+    }
+    if self.totalBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.totalBytes, fieldNumber: 2)
+    }
+    if self.bytesPerSecond != 0 {
+      try visitor.visitSingularUInt64Field(value: self.bytesPerSecond, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: Flotilla_V1_RebuildProgress, rhs: Flotilla_V1_RebuildProgress) -> Bool {
+    if lhs.copiedBytes != rhs.copiedBytes {return false}
+    if lhs.totalBytes != rhs.totalBytes {return false}
+    if lhs.bytesPerSecond != rhs.bytesPerSecond {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -53,6 +53,11 @@ extension NodeStatus {
             Transfer(
                 shard: ShardID($0.shard), epoch: $0.epoch, copiedBytes: $0.copiedBytes, totalBytes: $0.totalBytes)
         }
+        if wire.hasRebuild {
+            rebuild = Rebuild(
+                copiedBytes: wire.rebuild.copiedBytes, totalBytes: wire.rebuild.totalBytes,
+                bytesPerSecond: wire.rebuild.bytesPerSecond)
+        }
         copySteps = wire.copySteps.compactMap { row in
             CopyStep.Kind(rawValue: row.kind.rawValue).map {
                 CopyStep(
@@ -98,6 +103,10 @@ extension NodeStatus {
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
         wire.transferredBytes = transferredBytes
+        if let rebuild {
+            (wire.rebuild.copiedBytes, wire.rebuild.totalBytes) = (rebuild.copiedBytes, rebuild.totalBytes)
+            wire.rebuild.bytesPerSecond = rebuild.bytesPerSecond
+        }
         wire.refusesWrites = refusesWrites
         wire.certificateWarning = certificateWarning ?? ""
         if let versions { wire.versions = versions.wire }

@@ -101,6 +101,7 @@ package struct CallRule: Sendable {
             return "backup"
         },
         "Peer/ReadExport": admin,
+        "Peer/FinishExport": admin,
         "Peer/CloseExport": admin,
         "Peer/Raft": node,
         "Peer/TakeSnapshot": node,

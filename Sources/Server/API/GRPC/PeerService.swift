@@ -64,7 +64,7 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         response.declinesLeadership = node.declinesLeadership
         response.blockedAt = node.blockedAt
         response.wasMember = node.directory.identity.hasJoined == true
-        response.formats = node.engine.capabilities.formats
+        response.formats = node.engine.batchFormats
         response.newestVersion = ClusterVersion.newest.rawValue
         return response
     }
@@ -105,37 +105,36 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         guard node.host != nil else { throw node.unavailable() }
         try node.check(
             Party(clusterID: request.clusterID.array, gid: GroupID(request.gid), identity: request.identity.array))
+        var terms = ExportTerms(formats: request.formats, receivers: Int(request.receivers))
+        var source = Flotilla_V1_ExportSource()
+        if case .copy(let copy)? = request.what {
+            source.leads = try await node.confirmBackupSource(mustLead: copy.fromLeader)
+            (source.id, source.engine) = (node.options.id, node.engine.name.rawValue)
+            terms.formats = [ChunkFormat.portable]
+        }
+        var response = try await node.exports.open(terms) { try await export(request, $0) }.wire()
+        response.source = source
+        return response
+    }
+
+    private func export(_ request: Flotilla_V1_OpenExportRequest, _ ticket: ExportTicket) async throws -> ExportOffer {
         let newest = ClusterVersion(reported: request.newestVersion)
-        var export = Flotilla_V1_Export()
-        let offer: ExportOffer
         switch request.what {
         case .snapshotFor(let bytes):
             guard let receiver = Incarnation(bytes: bytes.array) else {
                 throw KvError(.failedPrecondition, "the receiver is not a member of the group")
             }
-            offer = try await node.openSnapshot(
-                for: receiver, formats: request.formats, receiverSupports: newest, verifier: verifier)
+            return try await node.openSnapshot(for: receiver, ticket, receiverSupports: newest, verifier: verifier)
         case .shard(let shard):
-            offer = try await needMoves().source.openExport(
-                of: ShardEpoch(shard), isWhole: request.whole, formats: request.formats)
-        case .copy(let copy):
-            export.source.leads = try await node.confirmBackupSource(mustLead: copy.fromLeader)
-            (export.source.id, export.source.engine) = (node.options.id, node.engine.name.rawValue)
-            offer = try await node.openSnapshot(
-                for: nil, formats: [ChunkFormat.portable], receiverSupports: newest, verifier: verifier)
+            return try await needMoves().source.openExport(of: ShardEpoch(shard), isWhole: request.whole, ticket)
+        case .copy: return try await node.openSnapshot(for: nil, ticket, receiverSupports: newest, verifier: verifier)
         case .repair(let wire):
             let repair = RepairRequest(
                 scope: try CheckScope(wire: wire.scope), index: wire.index, receiver: ReplicaID(wire.receiver),
                 isTrusted: wire.trusted)
-            offer = try await needMoves().source.comparer.repairExport(repair, formats: request.formats)
+            return try await needMoves().source.comparer.repairExport(repair, ticket)
         case nil: throw KvError(.invalidArgument, "the request names nothing to export")
         }
-        export.id = offer.id
-        export.needsSetAside = offer.needsSetAside
-        export.unverified = offer.isUnverified
-        export.header = Data(offer.header)
-        export.manifests = try offer.manifests.map { try JSONEncoder().encode($0) }
-        return export
     }
 
     /// The generated protocol requires it. The listener calls the method below directly.
@@ -148,24 +147,21 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
     func readExport(_ request: Flotilla_V1_ReadExportRequest, to send: @escaping ExportPieceFrame.Sink) async throws {
         try checkGroup(GroupID(request.gid))
         let principal: Principal = RoutedCall.principal
-        do {
-            try await withIdleDeadline(Self.readerTimeout) { pulse in
-                try await node.exports.read(
-                    request.id, family: Int(request.family), file: Int(request.file), offset: request.offset,
-                    length: request.length
-                ) { capacity, fill in
-                    try node.access.authorizer.require(.admin, of: principal)
-                    let piece = try ExportPieceFrame(capacity: capacity, fill: fill)
-                    if !piece.data.isEmpty { try await send(piece) }
-                    pulse.beat()
-                    return piece.data.count
-                }
+        let batch = BatchID(family: Int(request.family), number: Int(request.file))
+        try await withIdleDeadline(Self.readerTimeout) { pulse in
+            try await node.exports.read(request.id, batch, offset: request.offset, length: request.length) { piece in
+                try node.access.authorizer.require(.admin, of: principal)
+                try await send(ExportPieceFrame(data: piece))
+                pulse.beat()
             }
-        } catch let error as EngineError {
-            // A streamed export reads from the engine.
-            node.host?.noteDamage(error)
-            throw error
         }
+    }
+
+    func finishExport(request: Flotilla_V1_FinishExportRequest, context: ServerContext) async throws
+        -> Flotilla_V1_Export
+    {
+        try checkGroup(GroupID(request.gid))
+        return try await node.exports.finish(request.id).wire()
     }
 
     func closeExport(

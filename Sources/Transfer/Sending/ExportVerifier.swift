@@ -1,9 +1,9 @@
 package import Engines
 package import RaftLog
 
-/// Compares a Raft snapshot or a backup with the other replicas before it leaves the node.
+/// Compares a Raft snapshot or a backup with the other replicas while it is sent.
 package protocol ExportVerifier: Sendable {
-    /// Writes the export's files from the given engine snapshot, or from the current state.
+    /// Exports the given engine snapshot, or the current state. Unless it throws, it takes over the snapshot.
     typealias Export = @Sendable ((any ReadSnapshot)?) async throws -> ExportOffer
 
     /// - Parameter receiver: `nil` for a backup.

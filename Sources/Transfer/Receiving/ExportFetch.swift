@@ -1,0 +1,175 @@
+internal import Bytes
+internal import Engines
+internal import FlotillaSharding
+internal import Keyspace
+internal import RaftHost
+internal import RaftLog
+internal import Synchronization
+
+/// The destination of one export's batches.
+protocol BatchSink: Sendable {
+    /// An empty batch ends its family.
+    func add(_ batch: [UInt8], _ id: BatchID) async throws
+    /// Throws unless the stored data matches the confirmed manifests.
+    func verify(_ manifests: [FamilyManifest]) async throws
+    func discard()
+}
+
+/// The receiver of one transfer. It stores each batch while the next one arrives. One task uses it at a time.
+///
+///     open ─> read and store … ─> finish ─> close ─> verify
+///       └── the next sender <── a sender fails
+final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
+    private let node: any TransferNode
+    private let subject: ExportQuestion
+    private let terms: ExportTerms
+    private let isWanted: @Sendable () -> Bool
+    private let makeSink: @Sendable (ExportOffer) async throws -> Sink
+    let progress: TransferProgress
+    /// The first one is the current sender.
+    private(set) var senders: [(party: Party, address: String)]
+
+    private var reader: ExportReader?
+    private var sink: Sink?
+    private var reservation: DiskRoom.Promise?
+    /// A batch that has arrived, and is not stored yet.
+    private var pending: (id: BatchID, bytes: [UInt8])?
+
+    /// - Parameter isWanted: is polled, and ends the transfer by returning false.
+    init(
+        _ subject: ExportQuestion, from groups: [SourceGroup], terms: ExportTerms, on node: any TransferNode,
+        isWanted: @escaping @Sendable () -> Bool = { true },
+        into makeSink: @escaping @Sendable (ExportOffer) async throws -> Sink
+    ) {
+        (self.node, self.subject, self.terms) = (node, subject, terms)
+        (self.isWanted, self.makeSink, progress) = (isWanted, makeSink, TransferProgress(node.runtime))
+        senders = groups.flatMap { group in group.addresses.map { (group.party, $0) } }
+    }
+
+    private var space: TransferSpace { node.transferSpace }
+
+    /// Returns the confirmed export and its verified copy, or throws a `TransferError` if no sender delivers one.
+    ///
+    /// After a `CancellationError`, call it again to resume, or call `discard`.
+    func run() async throws -> (offer: ExportOffer, sink: Sink) {
+        if reader == nil, let reason = space.obstacle(to: subject) { throw lackOfSpace(reason) }
+        let available = space.availableBytes
+        var (failure, isBusy) = (String?.none, false)
+        while let (party, address) = senders.first {
+            do { return try await fetch(from: address, of: party) } catch let error as CancellationError {
+                throw error
+            } catch let error as ExportReader.Failure {
+                discard()
+                failure = failure ?? "group \(party.gid)'s node at \(address): \(error.reason)"
+                isBusy = isBusy || error.code == .busy
+                senders.removeFirst()
+                // A busy group has the data, and is worth waiting for.
+                if isBusy, senders.first?.party != party { break }
+            } catch {
+                discard()
+                guard (error as? EngineError)?.isForWantOfRoom == true else { throw error }
+                // The real need is unknown.
+                space.noteShortage(of: subject, taking: available.addingClamped(available / 2))
+                throw lackOfSpace("its rows do not fit into the \(available >> 20) MiB that were free; free disk space")
+            }
+        }
+        throw TransferError(failure ?? "no node has the data", isBusy: isBusy)
+    }
+
+    func discard() {
+        reader.take()?.close()
+        discardCopy()
+    }
+
+    private func discardCopy() {
+        sink.take()?.discard()
+        (pending, reservation) = (nil, nil)
+    }
+
+    private func fetch(from address: String, of party: Party) async throws -> (ExportOffer, Sink) {
+        let reader = try reader ?? ExportReader(address, of: party, on: node, progress, isWanted: isWanted)
+        self.reader = reader
+        if !reader.isOpen { try await reader.open(subject, terms) }
+        while true {
+            let sink = if let sink { sink } else { try await begin(reader) }
+            self.sink = sink
+            var isComplete = true
+            do { try await copy(from: reader, to: sink) } catch let error as ExportReader.Failure
+                where error.code == .notFound && reader.offer.outline != nil
+            {
+                // The confirmation has the reason, or another export.
+                isComplete = false
+            }
+            let header = reader.offer.header
+            try await reader.confirm()
+            guard isComplete, reader.offer.header == header else {
+                discardCopy()
+                continue
+            }
+            self.reader.take()?.close()
+            try await sink.verify(reader.offer.manifests)
+            (self.sink, reservation) = (nil, nil)
+            return (reader.offer, sink)
+        }
+    }
+
+    private func begin(_ reader: ExportReader) async throws -> Sink {
+        // An estimate must neither refuse a copy that fits, nor fill the disk.
+        if !space.hasAmpleSpace(for: reader.offer.size.bytes) { try await reader.confirm() }
+        let bytes = reader.offer.size.bytes
+        reservation = space.reserve(bytes)
+        guard reservation != nil else {
+            space.noteShortage(of: subject, taking: bytes)
+            throw lackOfSpace(
+                "a transfer needs \(bytes >> 20) MiB of disk space, and \(space.availableBytes >> 20) MiB are free")
+        }
+        space.forgetShortage(of: subject)
+        reader.rewind()
+        return try await makeSink(reader.offer)
+    }
+
+    private func copy(from reader: ExportReader, to sink: Sink) async throws {
+        if pending == nil { pending = try await reader.next() }
+        while let (id, batch) = pending.take() {
+            guard space.canStore(batch.count) else { throw EngineError.noSpace(place: "a transfer") }
+            // A cancellation does not interrupt it, so the transfer can resume after this batch.
+            let storing = node.runtime.spawn { try await sink.add(batch, id) }
+            do { pending = try await reader.next() } catch {
+                try await storing.value
+                throw error
+            }
+            try await storing.value
+            reservation?.used(UInt64(batch.count))
+        }
+    }
+
+    private func lackOfSpace(_ reason: String) -> TransferError {
+        // Frees space for the next attempt.
+        node.exports.removeKept()
+        return TransferError(reason, lacksSpace: true)
+    }
+}
+
+extension TransferNode {
+    /// Loads a Raft snapshot or a repair into unmapped families, which the caller maps or discards.
+    func fetchFamilies(
+        _ subject: ExportQuestion, from senders: SourceGroup, isWanted: @escaping @Sendable () -> Bool = { true }
+    ) async throws -> (offer: ExportOffer, header: SnapshotHeader, families: [FamilyID]) {
+        let terms = ExportTerms(formats: engine.batchFormats, receivers: 1)
+        let fetch = ExportFetch(subject, from: [senders], terms: terms, on: self, isWanted: isWanted) { [self] offer in
+            let header = try SnapshotHeader(encoded: offer.header)
+            guard header.families.count == offer.familyCount else {
+                throw EngineError.corruption(place: "snapshot header")
+            }
+            if case .snapshot = subject { try await prepare(for: ClusterVersion(of: header)) }
+            return FamilyImport(format: offer.format, .rebuild, on: self)
+        }
+        pacer.rebuild.withLock { $0 = fetch.progress }
+        defer {
+            fetch.discard()
+            pacer.rebuild.withLock { if $0 === fetch.progress { $0 = nil } }
+        }
+        let (offer, copy) = try await fetch.run()
+        return (offer, try SnapshotHeader(encoded: offer.header), copy.families)
+    }
+}

@@ -1,0 +1,62 @@
+internal import Engines
+
+/// The contents of an export.
+struct ExportSource: Sendable {
+    /// The export closes it.
+    var snapshot: any ReadSnapshot
+    var families: [FamilyID]
+    var header: [UInt8]
+    var isBackup: Bool = false
+    /// Runs after each batch, with its CPU time. It may block.
+    var didProduce: @Sendable (Duration) throws -> Void = { _ in }
+    /// Runs after the last batch, while the snapshot is open.
+    var didFinish: @Sendable ([FamilyManifest]) throws -> Void = { _ in }
+}
+
+/// Produces the batches of an export's families. Every method blocks, and one thread uses it at a time.
+final class ExportScan: @unchecked Sendable {
+    let source: ExportSource
+    let format: String
+    private let node: any TransferNode
+    private var exporter: FamilyExporter?
+    private var position: BatchID = .first
+    private var startKeys: [BatchID: [UInt8]] = [:]
+    private(set) var manifests: [FamilyManifest] = []
+
+    init(_ source: ExportSource, format: String, on node: any TransferNode) {
+        (self.source, self.format, self.node) = (source, format, node)
+    }
+
+    /// Returns `nil` after the last batch of the last family.
+    func next() throws -> (id: BatchID, bytes: [UInt8])? {
+        while position.family < source.families.count {
+            let current = try exporter ?? makeExporter(position.family, from: [])
+            exporter = current
+            let start = current.nextKey
+            if let batch = try current.next() {
+                defer { position.number += 1 }
+                if format == ChunkFormat.portable { startKeys[position] = start }
+                return (position, batch)
+            }
+            manifests.append(current.manifest(format: format))
+            (exporter, position) = (nil, BatchID(family: position.family + 1, number: 0))
+        }
+        try source.didFinish(manifests)
+        return nil
+    }
+
+    /// Produces an earlier portable chunk again.
+    func rebuild(_ id: BatchID) throws -> [UInt8]? {
+        try startKeys[id].flatMap { try makeExporter(id.family, from: $0).next() }
+    }
+
+    func close() {
+        exporter = nil
+        source.snapshot.close()
+    }
+
+    private func makeExporter(_ family: Int, from key: [UInt8]) throws -> FamilyExporter {
+        let encoder = try node.engine.encoder(format: format, batchBytes: node.settings.batchBytes)
+        return try FamilyExporter(source.families[family], in: source.snapshot, from: key, encoder)
+    }
+}
