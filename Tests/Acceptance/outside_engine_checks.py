@@ -8,10 +8,11 @@ import tempfile
 from pathlib import Path
 
 from checks import check
+from cluster_fixtures import fixture_cluster, unpack
 from docs_checks import run_transcript
 from engine_checks import file_contents
-from harness import ROOT, Writers, require
-from managed_cluster import one_host, two_groups
+from harness import ROOT, Node, Writers, free_ports, require
+from managed_cluster import ManagedCluster, one_host, two_groups
 from managed_host_checks import engines, require_refusal
 from sample_checks import compile_sample, run, swiftc
 
@@ -103,6 +104,25 @@ def require_version_gate(program):
         "$ flotilla kv get hello --timeout 60\nworld")
 
 
+def require_hand_run_version_gate(program):
+    """The fixtures are a controller and a group at cluster version 3."""
+    refusal = "leveldb needs cluster version 5"
+    with fixture_cluster("lmdb") as old, ManagedCluster("leveldb", hosts=1) as new:
+        for archive in Path(ROOT, "Tests/Fixtures/node-directory-5/lmdb").glob("*.tar.gz"):
+            unpack(archive, old.path)
+        old.up(join=False)
+        for gid in (0, 100):
+            old.addresses[gid].append(f"127.0.0.1:{free_ports(1)[0]}")
+            node = Node(old, gid, 1, "leveldb")
+            result = subprocess.run(
+                [program, *node.arguments()], capture_output=True, text=True, timeout=60, check=False)
+            require(result.returncode != 0 and refusal in result.stderr, result.stderr)
+            require(not Path(node.directory).exists(), "the refused node has left a directory")
+        new.hosts[0].program = program
+        new.start()
+        require_refusal(new.cli("init", "--adopt", old.endpoints, "--resp-mode=proxy", "--timeout=60"), 1, refusal)
+
+
 # The unit tests are the only product that builds EngineConformance.
 @check(["leveldb"], builds=["flotilla", "flotillaPackageTests"], slow="it compiles a program")
 def outside_engine_passes_conformance(engine):
@@ -116,3 +136,4 @@ def outside_engine_serves_beside_stock_hosts(engine):
         program = compile_example(directory, "flotilla-leveldb")
         exercise(program)
         require_version_gate(program)
+        require_hand_run_version_gate(program)

@@ -42,6 +42,7 @@ import Testing
         }
         #expect(reports.compactMap(\.violation) == [])
         #expect(reports.contains { $0.rollbacks > 0 && $0.finalizedUnderFaults > 0 && $0.moves > 0 })
+        #expect(reports.contains { $0.enginesAllowed > 0 && $0.enginesRefused > 0 })
     }
 
     /// What is walked through at all: a world in which nothing happens finds nothing.

@@ -13,7 +13,7 @@ extension World {
     /// - Parameter peers: the nodes of its group, for a managed replica that must not bootstrap.
     mutating func start(_ node: Int, joining peers: [String]? = nil) throws {
         let group = groups[nodes[node].group]
-        chooseBuild(node)
+        try chooseBuild(node)
         nodes[node].life += 1
         nodes[node].hasStranger = false
         nodes[node].pausedUntil = 0

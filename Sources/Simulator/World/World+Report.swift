@@ -63,6 +63,9 @@ extension World {
         public var clientCrashes = 0
         /// Restarts with the old build after the new one, and runs that finalized before the faults ended.
         public var rollbacks: Int = 0
+        /// Requests for an engine from another package.
+        public var enginesAllowed: Int = 0
+        public var enginesRefused: Int = 0
         public var finalizedUnderFaults: Int = 0
         public var hostsLost: Int = 0
         package var outdatedCopies: Int = 0
@@ -122,6 +125,8 @@ extension World {
             sessions += other.sessions
             clientCrashes += other.clientCrashes
             rollbacks += other.rollbacks
+            enginesAllowed += other.enginesAllowed
+            enginesRefused += other.enginesRefused
             finalizedUnderFaults += other.finalizedUnderFaults
             hostsLost += other.hostsLost
             outdatedCopies += other.outdatedCopies
@@ -149,7 +154,9 @@ extension World {
             let clients =
                 "\(answered) operations answered, \(unknown) with an unknown outcome, \(failed) failed, \(busy) requests refused as too many, \(executed) "
                 + "writes executed, \(repeats) repeated, \(followerReads) follower reads, \(sessions) sessions, \(clientCrashes) clients crashed"
-            let upgrades: String = ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
+            let upgrades: String =
+                ", \(rollbacks) rollbacks, \(finalizedUnderFaults) finalizations under faults"
+                + ", \(enginesAllowed) outside engines allowed and \(enginesRefused) refused"
             let hosts =
                 ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted, "
                 + "\(hostsFilled) hosts filled, \(conversions) conversions, \(backupsExpired) backups expired"

@@ -28,14 +28,34 @@ extension World {
     }
 
     /// Picks the build for a process that starts. Rollbacks become rarer over time.
-    mutating func chooseBuild(_ node: Int) {
+    mutating func chooseBuild(_ node: Int) throws {
         nodes[node].directory.prepared = max(nodes[node].directory.prepared, initialVersion)
         guard options.upgrades else { return }
-        let canRollBack: Bool = nodes[node].directory.prepared == initialVersion && !isHealed
+        let directory = nodes[node].directory
+        let canRollBack =
+            directory.prepared == initialVersion && !isHealed && !(directory.hasOutsideEngine && isFinalized)
         let isOld: Bool = canRollBack && chance(now < 1_000 ? 80 : now < 3_000 ? 40 : 15)
         if isOld, nodes[node].life > 0, nodes[node].build == .newest { report.rollbacks += 1 }
         nodes[node].build = isOld ? initialVersion : .newest
         note(node, "runs a build that supports version \(nodes[node].build)")
+        if isOld, directory.hasOutsideEngine {
+            try violate("\(nodes[node].name) cannot roll back, because of its engine")
+        }
+        if !isOld, !directory.hasOutsideEngine, chance(30) { try requestOutsideEngine(node) }
+    }
+
+    /// A conversion is checked against the directory's version, and a new directory against a controller's.
+    private mutating func requestOutsideEngine(_ node: Int) throws {
+        var version = nodes[node].directory.prepared
+        if !nodes[node].directory.hasJoined {
+            guard let controller = leader(of: .controller) else { return }
+            version = try activeVersion(controller)
+            if version == .newest { isFinalized = true }
+        }
+        let isAllowed =
+            EngineName(rawValue: "outside").flatMap { try? VersionGate.checkEngine($0, active: version) } != nil
+        nodes[node].directory.hasOutsideEngine = isAllowed
+        if isAllowed { report.enginesAllowed += 1 } else { report.enginesRefused += 1 }
     }
 
     /// One step of the operator and of every group's leader.

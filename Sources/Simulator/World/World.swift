@@ -148,6 +148,8 @@ public struct World {
     /// Every move that a map has had.
     var moved: Set<ShardEpoch> = []
     var isHealed = false
+    /// The operator has seen the newest version active on the controller.
+    var isFinalized: Bool = false
     /// What a pause has put off comes when that was to end, also if all has healed before.
     var wakesAt: UInt64 = 0
     /// What has gone wrong, and what operators have done, so far.

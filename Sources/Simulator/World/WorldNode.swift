@@ -103,6 +103,8 @@ final class WorldNode {
         var replacedCopies: Set<ShardEpoch> = []
         /// Builds that lack this version refuse the directory.
         var prepared: ClusterVersion = .v2
+        /// Earlier builds cannot open a directory that names an engine from another package.
+        var hasOutsideEngine: Bool = false
     }
 
     enum Waiter {
