@@ -44,8 +44,8 @@ public final class GroupNode: Sendable {
         let node = try Node(options, log: log) { GroupMachine(historyObserver: historySignal, feed: feed) }
         self.node = node
         if descriptors.isTight { node.log.warning("\(DescriptorBudget.tightness)") }
-        let target = MoveTarget(node: node)
-        let source = MoveSource(node: node)
+        let target = TargetHandler(node: node)
+        let source = SourceHandler(node: node)
         let arrivals = ArrivalLog(node.runtime)
         let group = LocalGroup(
             node: node, source: source, target: target, controllerVersion: controllers.reportedVersion)
@@ -133,7 +133,7 @@ public final class GroupNode: Sendable {
                     return node.failToStart(error)
                 }
                 let controller = GroupController(node: node, link: controllers, adoptUnverified: adopt)
-                let mover = ShardMover(
+                let mover = DriverRunner(
                     node: node, controllers: controller, target: target, arrivals: arrivals, note: adopt)
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
@@ -148,7 +148,7 @@ public final class GroupNode: Sendable {
     }
 
     /// A directory of another cluster is refused before it is touched, if a controller can be asked. (If none
-    /// answers the group works without; `ShardMover` then follows only its own cluster's configs.)
+    /// answers the group works without; `DriverRunner` then follows only its own cluster's configs.)
     ///
     /// - Returns: the current shard map, if the node has run before and the controller responds.
     private static func checkCluster(_ options: ServeOptions, _ controllers: ControllerLink) async throws -> ShardMap? {

@@ -220,7 +220,7 @@ extension Simulation {
     }
 
     /// A replica that can't apply its next entry stages what it lacks, as long as the source has it, which is until a
-    /// quorum has applied the entry; or it fetches a snapshot from any replica that could. As `MoveDriver` decides.
+    /// quorum has applied the entry; or it fetches a snapshot from any replica that could. As `GroupDriver` decides.
     mutating func fetchIfBlocked(_ node: Int) throws {
         guard let shell = nodes[node].shell, let name = shell.driver.waitsFor else { return }
         knowledge.excusedUntil = now + Self.excuse

@@ -25,9 +25,10 @@ import Testing
         #expect(whole.rows.count > 300 && !whole.endsInsideEntry)
 
         let party = Party(clusterID: [], gid: 1, identity: [])
-        var call = StageCall(StageOrder(shard: epoch, goal: .through(whole.through + 2), source: party, addresses: []))
-        var (desk, pages) = (TargetDesk(), 0)
-        while case .follow(let index) = call.heard(.staged(copy), &desk), pages < 100 {
+        var call = ReplicaStaging(
+            StageOrder(shard: epoch, goal: .through(whole.through + 2), source: party, addresses: []))
+        var (desk, pages) = (StagingSlots(), 0)
+        while case .follow(let index) = call.handle(.staged(copy), &desk), pages < 100 {
             let page = try #require(
                 try source.reader.changes(of: epoch, after: index, row: call.lastRow, bytesMax: 500))
             #expect(page.payloadBytes < 1_100)

@@ -22,9 +22,9 @@ final class MoveWorld {
         var life = 0
         var serial: UInt64 = 0
         var waitsFor: String?
-        var driver: MoveDriver
-        var source = SourceDesk()
-        var target = TargetDesk()
+        var driver: GroupDriver
+        var source = SourceState()
+        var target = StagingSlots()
         var alarm: Milliseconds?
 
         init(_ gid: GroupID, _ id: UInt64, _ membership: Membership) throws {
@@ -37,8 +37,8 @@ final class MoveWorld {
                 to: layout, in: &batch)
             try engine.write(batch, durability: .synced)
             storage = try GroupStorage.open(layout, machine: GroupMachine(), in: engine.snapshot()).storage
-            driver = MoveDriver(
-                group: gid, clusterID: MoveWorld.clusterID, MoveDriver.Standing(id: self.id), now: 0)
+            driver = GroupDriver(
+                group: gid, clusterID: MoveWorld.clusterID, GroupDriver.Replica(id: self.id), now: 0)
         }
 
         func restart(now: Milliseconds) throws {
@@ -46,8 +46,8 @@ final class MoveWorld {
             engine.crash(keepingUnsynced: 0)
             storage = try GroupStorage.open(layout, machine: GroupMachine(), in: engine.snapshot()).storage
             waitsFor = nil
-            driver = MoveDriver(group: gid, clusterID: MoveWorld.clusterID, MoveDriver.Standing(id: id), now: now)
-            (source, target, alarm) = (SourceDesk(), TargetDesk(), nil)
+            driver = GroupDriver(group: gid, clusterID: MoveWorld.clusterID, GroupDriver.Replica(id: id), now: now)
+            (source, target, alarm) = (SourceState(), StagingSlots(), nil)
         }
 
         var reader: GroupReader { get throws { GroupReader(layout, in: try engine.snapshot()) } }
@@ -124,7 +124,7 @@ final class MoveWorld {
     var lost: Set<GroupID> = []
     private var queue: [(due: Milliseconds, serial: Int, body: () throws -> Void)] = []
     private var serial = 0
-    private var parked: [(newerThan: UInt64?, answer: (MoveAnswer) throws -> Void)] = []
+    private var parked: [(newerThan: UInt64?, answer: (DriverResponse) throws -> Void)] = []
     private(set) var activations = 0
     private(set) var rejections = 0
 
@@ -227,20 +227,20 @@ final class MoveWorld {
 
     // MARK: - A driver
 
-    private func standing(_ replica: Replica, _ group: Group) -> MoveDriver.Standing {
-        MoveDriver.Standing(
+    private func standing(_ replica: Replica, _ group: Group) -> GroupDriver.Replica {
+        GroupDriver.Replica(
             id: replica.id, leads: group.leader === replica, term: group.term, leader: group.leader?.id,
             membership: group.membership, waitsFor: replica.waitsFor, identity: [UInt8(group.gid.rawValue)])
     }
 
     /// As the shell does after each input.
-    func pump(_ replica: Replica, _ answer: MoveAnswer? = nil, to id: UInt64 = 0) throws {
+    func pump(_ replica: Replica, _ answer: DriverResponse? = nil, to id: UInt64 = 0) throws {
         guard let group = groups[replica.gid], !lost.contains(group.gid) else { return }
         replica.driver.observe(standing(replica, group))
-        if let answer { replica.driver.heard(answer, to: id, now: now) }
+        if let answer { replica.driver.handle(answer, to: id, now: now) }
         let effects = replica.driver.effects(now: now)
         notes += effects.notes.map { "\(now) \(replica.gid)/\(replica.id): \($0)" }
-        for ask in effects.asks { send(ask, from: replica, of: group) }
+        for ask in effects.calls { send(ask, from: replica, of: group) }
         let (alarm, life) = (replica.driver.wakeAt, replica.life)
         guard alarm > now else { throw Broken.rule("an alarm in the past") }
         guard replica.alarm != alarm else { return }
@@ -252,16 +252,16 @@ final class MoveWorld {
         }
     }
 
-    private func send(_ ask: MoveDriver.Ask, from replica: Replica, of group: Group) {
+    private func send(_ ask: GroupDriver.Call, from replica: Replica, of group: Group) {
         let life = replica.life
         var fate = isFaulty ? random.next() % 16 : 15
-        switch ask.question {
+        switch ask.request {
         // A transfer ends when its sender falls silent: this is never lost without a word. Nor is what a process does by
         // itself.
         case .fetch, .keep, .stage, .snapshot, .sweep: if fate < 2 { fate = 2 }
         default: if fate == 0 { return }
         }
-        let answer: (MoveAnswer) throws -> Void = { answer in
+        let answer: (DriverResponse) throws -> Void = { answer in
             if fate == 1 { return }
             self.after(self.delay(20)) {
                 guard replica.life == life else { return }
@@ -271,15 +271,15 @@ final class MoveWorld {
         after(delay(20)) {
             if fate == 2 { return try answer(.failed(.init("unlucky"))) }
             guard replica.life == life else { return }
-            try self.carryOut(ask.question, for: replica, of: group, answer)
+            try self.carryOut(ask.request, for: replica, of: group, answer)
         }
     }
 
     private func carryOut(
-        _ question: MoveQuestion, for replica: Replica, of group: Group,
-        _ answer: @escaping (MoveAnswer) throws -> Void
+        _ question: DriverRequest, for replica: Replica, of group: Group,
+        _ answer: @escaping (DriverResponse) throws -> Void
     ) throws {
-        let unled = MoveAnswer.failed(.init("the node doesn't lead"))
+        let unled = DriverResponse.failed(.init("the node doesn't lead"))
         switch question {
         case .map(let number):
             if number.map({ controller.map.number > $0 }) ?? true { return try answer(.map(controller.map)) }
@@ -290,11 +290,11 @@ final class MoveWorld {
         case .records:
             guard group.leader === replica else { return try answer(unled) }
             try catchUp(replica, group)
-            try answer(MoveAnswer(recordsIn: replica.reader))
+            try answer(DriverResponse(recordsIn: replica.reader))
         case .decision(let shard):
             guard group.leader === replica else { return try answer(unled) }
             try catchUp(replica, group)
-            try answer(MoveAnswer(decisionOf: shard, in: replica.reader))
+            try answer(DriverResponse(decisionOf: shard, in: replica.reader))
         case .command(let command):
             switch try propose(command, replica, group) {
             case .stepped?: try answer(.done)
@@ -317,7 +317,7 @@ final class MoveWorld {
         case .fetch(let order) where order.goal == .kept: try answer(.failed(.init("nothing is kept")))
         case .fetch(let order): try stage(order, at: replica, group, answer)
         case .handOver, .keep: try answer(.done)
-        case .passOffice:
+        case .transferLeadership:
             if group.leader === replica { depose(group) }
             try answer(.done)
         case .report(let shard, let event):
@@ -397,12 +397,12 @@ final class MoveWorld {
         }
     }
 
-    private func ask(_ gid: GroupID, _ question: SourceQuestion) throws -> MoveAnswer {
+    private func ask(_ gid: GroupID, _ question: SourceRequest) throws -> DriverResponse {
         guard let group = groups[gid], let leader = group.leader else { return .failed(.init("no leader")) }
-        var call = SourceCall(question)
+        var call = MigrationSource(question)
         var step = call.begin(&leader.source, now: now)
         while true {
-            let finding: SourceCall.Finding
+            let finding: MigrationSource.Event
             switch step {
             case .confirm: preconditionFailure("these calls need no quorum")
             case .prepared(let prepared): return .prepared(prepared, by: group.membership[leader.id]?.address)
@@ -413,41 +413,41 @@ final class MoveWorld {
                 return .failed(.init(error.message, isBusy: error.code == .busy))
             case .propose(let command):
                 switch try propose(command, leader, group) {
-                case .stepped?: finding = .stepped
-                case .outOfStep(let why)?: finding = .outOfStep(why)
+                case .stepped?: finding = .applied
+                case .outOfStep(let why)?: finding = .void(why)
                 default: return .failed(.init("the node doesn't lead"))
                 }
-            case .look(let shard): finding = .looked(try SourceCall.Sight(shard, in: leader.reader))
-            case .lookBack(let shard, let index):
-                finding = .looked(try SourceCall.Sight(shard, after: index, bytesMax: 1_000, in: leader.reader))
+            case .read(let shard): finding = .read(try ShardReading(shard, in: leader.reader))
+            case .readChanges(let shard, let index):
+                finding = .read(try ShardReading(shard, after: index, bytesMax: 1_000, in: leader.reader))
             case .scan(let shard):
-                finding = .looked(
-                    try SourceCall.Sight(shard.shard, scannedUnder: shard.epoch, in: leader.reader))
+                finding = .read(
+                    try ShardReading(shard.shard, scannedUnder: shard.epoch, in: leader.reader))
             }
-            step = call.heard(finding, &leader.source, now: now)
+            step = call.handle(finding, &leader.source, now: now)
             if isFaulty, chance(1, in: 20), group.leader === leader { depose(group) }
         }
     }
 
     private func stage(
-        _ order: StageOrder, at member: Replica, _ group: Group, _ answer: @escaping (MoveAnswer) throws -> Void
+        _ order: StageOrder, at member: Replica, _ group: Group, _ answer: @escaping (DriverResponse) throws -> Void
     ) throws {
-        try stage(StageCall(order), at: member, group, answer)
+        try stage(ReplicaStaging(order), at: member, group, answer)
     }
 
     private func stage(
-        _ begun: StageCall, at member: Replica, _ group: Group, _ answer: @escaping (MoveAnswer) throws -> Void
+        _ begun: ReplicaStaging, at member: Replica, _ group: Group, _ answer: @escaping (DriverResponse) throws -> Void
     ) throws {
         var call = begun
         let order = call.order
         while true {
-            let known: StageCall.Known
+            let known: ReplicaStaging.Known
             switch try member.reader.decision(order.shard) {
             case .activated: known = .activated
             case .rejected: known = .rejected
             case nil: known = try member.reader.staged(order.shard).map { .staged($0) } ?? .absent
             }
-            switch call.heard(known, &member.target) {
+            switch call.handle(known, &member.target) {
             case .look: continue
             case .activated:
                 call.end(&member.target)
@@ -488,7 +488,7 @@ final class MoveWorld {
         }
     }
 
-    private func take(_ page: ShardChanges, into copy: StagedShard, _ call: StageCall, _ member: Replica) throws {
+    private func take(_ page: ShardChanges, into copy: StagedShard, _ call: ReplicaStaging, _ member: Replica) throws {
         let rows = try rows(of: call.order.shard, at: member)
         guard Self.hashes(rows) == copy.hashes else { throw Broken.rule("a copy isn't what is noted of it") }
         let noted = call.noted(copy, with: page)
@@ -508,7 +508,7 @@ final class MoveWorld {
     }
 
     /// What has gone wrong, if anything.
-    private func fetch(_ call: StageCall, _ member: Replica) throws -> MoveAnswer? {
+    private func fetch(_ call: ReplicaStaging, _ member: Replica) throws -> DriverResponse? {
         let (order, gid) = (call.order, call.order.source.gid)
         for replica in groups[gid]?.replicas ?? [] {
             guard let moving = try replica.reader.moving(order.shard) else { continue }

@@ -2,7 +2,7 @@ internal import FlotillaSharding
 internal import FlotillaTransfer
 internal import Keyspace
 
-/// The controller, as a shard group's `ShardMover` uses it.
+/// The controller, as a shard group's `DriverRunner` uses it.
 struct GroupController: ControllerPeer {
     let node: Node<GroupMachine>
     let link: ControllerLink

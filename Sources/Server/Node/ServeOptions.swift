@@ -103,7 +103,7 @@ public struct ServeOptions: Sendable {
 
     /// In seconds.
     public static let moveTimeoutRange = 0...31_536_000
-    public static let moveTimeoutDefault = Int(MoveDriver.patienceDefault / 1000)
+    public static let moveTimeoutDefault = Int(GroupDriver.moveTimeoutDefault / 1000)
 
     /// In milliseconds; `nil`: without end.
     var movePatience: Milliseconds? { moveTimeoutSeconds == 0 ? nil : Milliseconds(moveTimeoutSeconds) * 1000 }

@@ -18,7 +18,7 @@ struct ExportCalls: ExportConnection {
 
     private var peer: Flotilla_V1_Peer.Client<Connection.Transport> { .init(wrapping: connection.client) }
 
-    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer {
+    func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer {
         var request = Flotilla_V1_OpenExportRequest()
         (request.clusterID, request.identity) = (Data(party.clusterID), Data(party.identity))
         (request.gid, request.formats, request.receivers) = (party.gid.rawValue, terms.formats, UInt32(terms.receivers))

@@ -11,8 +11,8 @@ internal import RaftLog
 /// Connects the request pipeline to this node's replica of a shard group.
 final class LocalGroup: GroupReplica {
     let node: Node<GroupMachine>
-    let source: MoveSource
-    let target: MoveTarget
+    let source: SourceHandler
+    let target: TargetHandler
     let routes: ShardRoutes = ShardRoutes()
     let hotKeys: HotKeys = HotKeys()
     let waitLinks: RelayLinks
@@ -23,7 +23,7 @@ final class LocalGroup: GroupReplica {
     private let reportedVersion: CachedVersion
     private let scriptThreads: (writing: ScriptThread, reading: ScriptThread) = (ScriptThread(), ScriptThread())
 
-    init(node: Node<GroupMachine>, source: MoveSource, target: MoveTarget, controllerVersion: CachedVersion) {
+    init(node: Node<GroupMachine>, source: SourceHandler, target: TargetHandler, controllerVersion: CachedVersion) {
         reportedVersion = controllerVersion
         (self.node, self.source, self.target) = (node, source, target)
         (layout, metrics, fence, integrity) = (node.layout, node.metrics, node.fence, node.integrity)

@@ -26,7 +26,7 @@ package struct MigrationBase: Sendable {
 
     /// Takes the hashes from an export of the reader's view, which has read every row.
     package init?(_ shard: ShardEpoch, exportedAs contentHash: String, in reader: GroupReader) throws(EngineError) {
-        let sight = try SourceCall.Sight(shard, exportedAs: contentHash, in: reader)
+        let sight = try ShardReading(shard, exportedAs: contentHash, in: reader)
         guard let before = sight.hashesBefore(shard.epoch) else { return nil }
         self.shard = shard
         family = try reader.family(shard.shard)

@@ -8,18 +8,18 @@ public struct Shortages: Sendable {
     /// A shortage still blocks the replica for this long after `memory`, while the sender writes the next export.
     private static let exportTime: Milliseconds = 600_000
 
-    private var known: [(what: ExportQuestion, bytes: UInt64, until: Milliseconds)] = []
+    private var known: [(what: ExportSubject, bytes: UInt64, until: Milliseconds)] = []
 
     public init() {}
 
     /// - Parameter bytes: the room that it would have taken.
-    public mutating func note(_ what: ExportQuestion, takes bytes: UInt64, now: Milliseconds) {
+    public mutating func note(_ what: ExportSubject, takes bytes: UInt64, now: Milliseconds) {
         known.removeAll { $0.what == what || $0.until + Self.exportTime <= now }
         known.append((what, bytes, now + Self.memory))
     }
 
     /// An offer has fitted.
-    package mutating func forget(_ what: ExportQuestion) { known.removeAll { $0.what == what } }
+    package mutating func forget(_ what: ExportSubject) { known.removeAll { $0.what == what } }
 
     /// Whether the replica cannot catch up for lack of space.
     ///
@@ -32,7 +32,7 @@ public struct Shortages: Sendable {
     }
 
     /// Why not to ask for it; `nil`: it may fit.
-    public func obstacle(to what: ExportQuestion, room: UInt64, now: Milliseconds) -> String? {
+    public func obstacle(to what: ExportSubject, room: UInt64, now: Milliseconds) -> String? {
         known.first { $0.what == what && $0.until > now && $0.bytes > room }
             .map { "the last export needed \($0.bytes >> 20) MiB, and \(room >> 20) MiB are free" }
     }

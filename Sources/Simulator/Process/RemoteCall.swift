@@ -58,7 +58,7 @@ struct SimulatedPeers: Sendable {
 
     func call<Value: Sendable>(
         _ name: String, leaderOf source: inout SourceGroup,
-        _ handler: @escaping @Sendable (MoveSource) async throws -> Value
+        _ handler: @escaping @Sendable (SourceHandler) async throws -> Value
     ) async throws -> Value {
         let call = RemoteCall(name) { [party = source.party] in try await handler($0.moves(of: party).source) }
         defer { call.isAbandoned = true }
@@ -82,7 +82,7 @@ struct SimulatedPeers: Sendable {
 }
 
 extension SimulatedProcess {
-    func moves(of addressee: Party) throws -> (source: MoveSource, target: MoveTarget) {
+    func moves(of addressee: Party) throws -> (source: SourceHandler, target: TargetHandler) {
         try check(addressee)
         guard let moves else { throw KvError(.failedPrecondition, "a controller node has no shards") }
         return moves

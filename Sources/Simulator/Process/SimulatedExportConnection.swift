@@ -21,7 +21,7 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
         (self.peers, self.address, self.party) = (peers, address, party)
     }
 
-    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer {
+    func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer {
         let (party, build) = (party, peers.process.node.build)
         let offer: ExportOffer = try await peers.call("for an export", at: address, isWatched: false) { peer in
             var terms = terms
@@ -39,7 +39,7 @@ final class SimulatedExportConnection: ExportConnection, @unchecked Sendable {
     }
 
     private static func export(
-        _ subject: ExportQuestion, _ ticket: ExportTicket, from peer: SimulatedProcess, _ party: Party,
+        _ subject: ExportSubject, _ ticket: ExportTicket, from peer: SimulatedProcess, _ party: Party,
         _ build: ClusterVersion
     ) async throws -> ExportOffer {
         switch subject {

@@ -23,7 +23,7 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
     var leaderAddress: String = ""
     var openFetches: Int = 0
     /// Set on a shard group's node.
-    var moves: (source: MoveSource, target: MoveTarget)?
+    var moves: (source: SourceHandler, target: TargetHandler)?
     private(set) var changeHandler: (@Sendable () -> Void)?
     private let alarms: NodeAlarms
     private let initialVersion: ClusterVersion
@@ -164,7 +164,7 @@ private struct TraceLog: LogHandler {
         scheduler.emit { world, node in
             world.note(node, "\(event.message)")
             if event.level >= .error { try world.checkMismatches(foundBy: node) }
-            guard event.level == .critical, event.file.hasSuffix("\(MoveSource.self).swift") else { return }
+            guard event.level == .critical, event.file.hasSuffix("\(SourceHandler.self).swift") else { return }
             if !world.silentDamage.affects(node) { try world.violate("\(world.nodes[node].name): \(event.message)") }
         }
     }

@@ -14,10 +14,12 @@ extension World {
         nodes[node].process = process
         process.settings = transferSettings()
         guard nodes[node].group != .controller else { return }
-        let (source, target, scheduler) = (MoveSource(node: process), MoveTarget(node: process), process.scheduler)
+        let (source, target, scheduler) = (
+            SourceHandler(node: process), TargetHandler(node: process), process.scheduler
+        )
         process.moves = (source, target)
         let arrivals = ArrivalLog(scheduler)
-        let mover = ShardMover(node: process, controllers: process.calls, target: target, arrivals: arrivals) { map in
+        let mover = DriverRunner(node: process, controllers: process.calls, target: target, arrivals: arrivals) { map in
             scheduler.emit { world, node in
                 world.note(node, "receives map \(map.number)")
                 world.nodes[node].map = map

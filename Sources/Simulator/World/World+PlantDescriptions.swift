@@ -124,7 +124,7 @@ extension World.Plant: PlantedBug {
                 ["keeping both"],
                 defence:
                     """
-                    each target member verifies its copy (StageCall.refusal(ofLoaded:)), and silent corruption is \
+                    each target member verifies its copy (ReplicaStaging.refusal(ofLoaded:)), and silent corruption is \
                     not simulated
                     """
             )

@@ -31,7 +31,7 @@ package protocol TransferPeers: Sendable {
 
 /// One transfer's own connection, so that heartbeats never wait behind its data.
 package protocol ExportConnection: Sendable {
-    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws -> ExportOffer
+    func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer
     /// Passes the batch's pieces in order.
     func read(
         _ export: UInt64, _ batch: BatchID, offset: UInt64,

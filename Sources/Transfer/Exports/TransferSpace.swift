@@ -64,11 +64,11 @@ package final class TransferSpace: Sendable {
     }
 
     /// Records that an export of this size was refused.
-    func noteShortage(of subject: ExportQuestion, taking bytes: UInt64) {
+    func noteShortage(of subject: ExportSubject, taking bytes: UInt64) {
         shortages.withLock { $0.note(subject, takes: bytes, now: runtime.now) }
     }
 
-    func forgetShortage(of subject: ExportQuestion) { shortages.withLock { $0.forget(subject) } }
+    func forgetShortage(of subject: ExportSubject) { shortages.withLock { $0.forget(subject) } }
 
     package func lacksSpaceToCatchUp(needsShard: Bool) -> Bool {
         let left = availableBytes
@@ -76,7 +76,7 @@ package final class TransferSpace: Sendable {
     }
 
     /// The reason not to request the export now, or `nil` if it may fit.
-    func obstacle(to subject: ExportQuestion) -> String? {
+    func obstacle(to subject: ExportSubject) -> String? {
         let left = availableBytes
         return shortages.withLock { $0.obstacle(to: subject, room: left, now: runtime.now) }
     }

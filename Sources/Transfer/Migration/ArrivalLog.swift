@@ -3,7 +3,7 @@ internal import FlotillaTelemetry
 package import Keyspace
 internal import Synchronization
 
-/// Shards that come to this node's group, for those who watch: written by its `ShardMover`.
+/// Shards that come to this node's group, for those who watch: written by its `DriverRunner`.
 package final class ArrivalLog: Sendable {
     private static let arrivedMax = 64
 

@@ -9,21 +9,21 @@ package final class WaitingRequests: Sendable {
     package typealias Write = @Sendable (_ isAdmitted: Bool) -> Void
     package typealias Waiter = @Sendable (MoveFate) -> Void
 
-    /// Shared with `MoveSource`, whose steps set the throttle. Lock it after `writes`.
-    let source: Mutex<SourceDesk>
+    /// Shared with `SourceHandler`, whose steps set the throttle. Lock it after `writes`.
+    let source: Mutex<SourceState>
     private let node: any ShardNode
     private let writes: Mutex<BrakedWrites<Write>> = Mutex(BrakedWrites())
     private let waiters: Mutex<HandOvers<Waiter>> = Mutex(HandOvers())
 
     init(node: any ShardNode) {
-        var state = SourceDesk()
-        state.brake.curbLimits = node.settings.throttleLimits
+        var state = SourceState()
+        state.throttle.curbLimits = node.settings.throttleLimits
         self.node = node
         source = Mutex(state)
     }
 
     func adopt(_ map: ShardMap) {
-        source.withLock { $0.brake.leaving = map.leaving(node.layout.gid) }
+        source.withLock { $0.throttle.leaving = map.leaving(node.layout.gid) }
         admitWrites()
         for (decided, fate) in waiters.withLock({ $0.heard(map, in: node.layout.gid) }) {
             for waiter in decided { waiter(fate) }
@@ -32,8 +32,8 @@ package final class WaitingRequests: Sendable {
 
     // MARK: - Throttled writes
 
-    package var throttle: WriteBrake { source.withLock { $0.brake } }
-    package var mayThrottle: Bool { source.withLock { $0.brake.isOn } }
+    package var throttle: WriteBrake { source.withLock { $0.throttle } }
+    package var mayThrottle: Bool { source.withLock { $0.throttle.isOn } }
 
     /// If it returns false, `write` receives the decision, possibly at once.
     package func admits(_ bytes: Int, to shard: ShardID, orLater write: @escaping Write) -> Bool {
@@ -42,8 +42,8 @@ package final class WaitingRequests: Sendable {
         let now = node.runtime.now
         let (verdict, next) = writes.withLock { writes in
             source.withLock { source in
-                let verdict = writes.asked(write, of: bytes, to: shard, &source.brake, now: now)
-                return (verdict, verdict == .waits ? writes.nextAlarm(source.brake, now: now) : nil)
+                let verdict = writes.asked(write, of: bytes, to: shard, &source.throttle, now: now)
+                return (verdict, verdict == .waits ? writes.nextAlarm(source.throttle, now: now) : nil)
             }
         }
         node.runtime.timer(at: next) { [weak self] in self?.admitWrites(timer: next) }
@@ -55,7 +55,7 @@ package final class WaitingRequests: Sendable {
     func admitWrites(timer: Milliseconds? = nil) {
         let now = node.runtime.now
         let (turn, next) = writes.withLock { writes in
-            source.withLock { (writes.time(now, &$0.brake, alarm: timer), writes.nextAlarm($0.brake, now: now)) }
+            source.withLock { (writes.time(now, &$0.throttle, alarm: timer), writes.nextAlarm($0.throttle, now: now)) }
         }
         for write in turn.taken { write(true) }
         for write in turn.late { write(false) }

@@ -1,9 +1,9 @@
 internal import Bytes
-internal import Engines
-internal import FlotillaSharding
+package import Engines
+package import FlotillaSharding
 internal import Keyspace
 internal import RaftHost
-internal import RaftLog
+package import RaftLog
 internal import Synchronization
 
 /// The destination of one export's batches.
@@ -21,7 +21,7 @@ protocol BatchSink: Sendable {
 ///       └── the next sender <── a sender fails
 final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
     private let node: any TransferNode
-    private let subject: ExportQuestion
+    private let subject: ExportSubject
     private let terms: ExportTerms
     private let isWanted: @Sendable () -> Bool
     private let makeSink: @Sendable (ExportOffer) async throws -> Sink
@@ -37,7 +37,7 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
 
     /// - Parameter isWanted: is polled, and ends the transfer by returning false.
     init(
-        _ subject: ExportQuestion, from groups: [SourceGroup], terms: ExportTerms, on node: any TransferNode,
+        _ subject: ExportSubject, from groups: [SourceGroup], terms: ExportTerms, on node: any TransferNode,
         isWanted: @escaping @Sendable () -> Bool = { true },
         into makeSink: @escaping @Sendable (ExportOffer) async throws -> Sink
     ) {
@@ -152,8 +152,8 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
 
 extension TransferNode {
     /// Loads a Raft snapshot or a repair into unmapped families, which the caller maps or discards.
-    func fetchFamilies(
-        _ subject: ExportQuestion, from senders: SourceGroup, isWanted: @escaping @Sendable () -> Bool = { true }
+    package func fetchFamilies(
+        _ subject: ExportSubject, from senders: SourceGroup, isWanted: @escaping @Sendable () -> Bool = { true }
     ) async throws -> (offer: ExportOffer, header: SnapshotHeader, families: [FamilyID]) {
         let terms = ExportTerms(formats: engine.batchFormats, receivers: 1)
         let fetch = ExportFetch(subject, from: [senders], terms: terms, on: self, isWanted: isWanted) { [self] offer in

@@ -45,7 +45,7 @@ final class ExportReader: @unchecked Sendable {
 
     var isOpen: Bool { offer.id != 0 }
 
-    func open(_ subject: ExportQuestion, _ terms: ExportTerms) async throws {
+    func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws {
         try await request(timeout: Self.exportTimeout) { [self] in offer = try await connection.open(subject, terms) }
     }
 

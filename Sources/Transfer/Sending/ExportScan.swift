@@ -1,16 +1,20 @@
-internal import Engines
+package import Engines
 
 /// The contents of an export.
-struct ExportSource: Sendable {
+package struct ExportSource: Sendable {
     /// The export closes it.
     var snapshot: any ReadSnapshot
     var families: [FamilyID]
     var header: [UInt8]
-    var isBackup: Bool = false
+    var isBackup: Bool
     /// Runs after each batch, with its CPU time. It may block.
     var didProduce: @Sendable (Duration) throws -> Void = { _ in }
     /// Runs after the last batch, while the snapshot is open.
     var didFinish: @Sendable ([FamilyManifest]) throws -> Void = { _ in }
+
+    package init(snapshot: any ReadSnapshot, families: [FamilyID], header: [UInt8], isBackup: Bool = false) {
+        (self.snapshot, self.families, self.header, self.isBackup) = (snapshot, families, header, isBackup)
+    }
 }
 
 /// Produces the batches of an export's families. Every method blocks, and one thread uses it at a time.

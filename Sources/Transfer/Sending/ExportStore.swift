@@ -1,6 +1,6 @@
 internal import Engines
 package import FlotillaSharding
-internal import Keyspace
+package import Keyspace
 internal import RaftLog
 
 /// One receiver's claim on an export. Its random ID authorizes reads.
@@ -19,11 +19,15 @@ package final class ExportStore: Sendable {
     }
 
     /// Receivers of the same shard share an export.
-    struct Subject: Sendable {
+    package struct Subject: Sendable {
         var shard: ShardEpoch
         var isFrozen: Bool
         /// The receiver cannot catch up, so an export from before the freeze is of no use.
         var isWhole: Bool
+
+        package init(shard: ShardEpoch, isFrozen: Bool, isWhole: Bool) {
+            (self.shard, self.isFrozen, self.isWhole) = (shard, isFrozen, isWhole)
+        }
     }
 
     private struct Entry {
@@ -185,7 +189,7 @@ package final class ExportStore: Sendable {
     /// Lets the ticket's receiver read a new or a shared export, and returns its manifests after the last batch.
     ///
     /// - Parameter source: may block. Unless this method throws, the export closes the source's snapshot.
-    func export(
+    package func export(
         for ticket: ExportTicket, of subject: Subject? = nil, on node: any TransferNode,
         _ source: @escaping @Sendable () throws -> ExportSource
     ) async throws -> ExportOffer {

@@ -16,8 +16,8 @@ internal import Wire
 struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtocol {
     /// The part that only nodes of shard groups serve: both sides of a move.
     struct Moves: Sendable {
-        let source: MoveSource
-        let target: MoveTarget
+        let source: SourceHandler
+        let target: TargetHandler
     }
 
     /// A reader that stalls for this long is dropped, because its export cannot expire meanwhile.

@@ -5,10 +5,10 @@ import RaftLog
 import Testing
 
 /// What one try leaves to the next: places, frozen shards, and the time that was in vain.
-extension MoveDriverTests {
-    private func isDecision(_ question: MoveQuestion) -> Bool { if case .decision = question { true } else { false } }
+extension GroupDriverTests {
+    private func isDecision(_ question: DriverRequest) -> Bool { if case .decision = question { true } else { false } }
 
-    private func isPrepare(_ question: MoveQuestion, of shard: ShardEpoch) -> Bool {
+    private func isPrepare(_ question: DriverRequest, of shard: ShardEpoch) -> Bool {
         if case .prepare(shard, _, _) = question { true } else { false }
     }
 
@@ -68,7 +68,7 @@ extension MoveDriverTests {
 
     @Test func waitingForAPlaceEndsNoMove() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 2_000
+        bench.driver.moveTimeout = 2_000
         bench.driver.limits.movesAtOnce = 1
         try bench.give(Self.map(moves: 2))
         for _ in 0..<2 {
@@ -82,7 +82,7 @@ extension MoveDriverTests {
 
     @Test func aTargetThatKeepsElectingGivesUpToo() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 4_000
+        bench.driver.moveTimeout = 4_000
         try bench.give(Self.map())
         for term: Term in 6...10 {
             try lookUp(shard, &bench)
@@ -127,7 +127,7 @@ extension MoveDriverTests {
 
     @Test func whatMayBeAllThatIsLeftIsNotThrownAwayForWantOfPatience() throws {
         var bench = try withAllHere(Self.map())
-        bench.driver.patience = 2_000
+        bench.driver.moveTimeout = 2_000
         for _ in 0..<10 {
             for member: UInt64 in [2, 3] { try bench.answer(.failed(.init("down"))) { isStage($0, of: member) } }
             bench.asks = []

@@ -16,7 +16,7 @@ struct StagingRound: Sendable {
     }
 
     /// What a member says.
-    enum Word: Sendable {
+    enum Outcome: Sendable {
         case hasIt
         /// An earlier order is being carried out, however long that takes. It is to be asked again.
         case isFetching
@@ -70,18 +70,18 @@ struct StagingRound: Sendable {
 
     enum Verdict: Equatable { case open, enough, tooFew }
 
-    mutating func heard(_ member: Member, _ word: Word, now: Milliseconds) {
+    mutating func handle(_ member: Member, _ outcome: Outcome, now: Milliseconds) {
         guard waiting.contains(member.id) else { return }
-        if word == .isFetching {
+        if outcome == .isFetching {
             restsUntil[member.id] = now + Self.pause
             if member.id == leader { leaderWasQueued = true }
             return
         }
         waiting.remove(member.id)
         restsUntil[member.id] = nil
-        if word == .hasDamaged, member.standing == .voter { damagedVoters += 1 }
-        if word == .failed, member.standing == .voter { rest(member.id, now: now) }
-        guard word == .hasIt else { return }
+        if outcome == .hasDamaged, member.standing == .voter { damagedVoters += 1 }
+        if outcome == .failed, member.standing == .voter { rest(member.id, now: now) }
+        guard outcome == .hasIt else { return }
         staged.append(member)
         guard quorumAt == nil, stagedVoters >= needed else { return }
         quorumAt = now
@@ -173,19 +173,19 @@ struct ActivationRound: Sendable {
     // By their lives: who takes a member's number after its disk was lost has applied nothing.
     private var asked: Set<Incarnation> = []
     private var activated: Set<Incarnation> = []
-    private var words: [Incarnation: StagingRound.Word] = [:]
+    private var outcomes: [Incarnation: StagingRound.Outcome] = [:]
     private var restsUntil: [Incarnation: Milliseconds] = [:]
 
     init(now: Milliseconds) { (began, lookedAt) = (now, now) }
 
     var hasQuorum: Bool { quorumAt != nil }
 
-    mutating func heard(_ member: Member, _ word: StagingRound.Word, isActivated: Bool, now: Milliseconds) {
+    mutating func handle(_ member: Member, _ outcome: StagingRound.Outcome, isActivated: Bool, now: Milliseconds) {
         let life = member.incarnation
         asked.remove(life)
         if isActivated { activated.insert(life) }
-        words[life] = word == .hasDamaged ? .failed : word
-        restsUntil[life] = now + (word == .hasIt && !hasQuorum ? Self.pause : Self.longPause)
+        outcomes[life] = outcome == .hasDamaged ? .failed : outcome
+        restsUntil[life] = now + (outcome == .hasIt && !hasQuorum ? Self.pause : Self.longPause)
     }
 
     mutating func verdict(in membership: Membership, now: Milliseconds) -> StagingRound.Verdict {
@@ -197,15 +197,15 @@ struct ActivationRound: Sendable {
         let comesAlong = membership.members.map(\.incarnation).contains { life in
             if activated.contains(life) { return false }
             // Whoever is asked and says nothing is fetching: one that is silent altogether is given up in seconds.
-            let isFetching = asked.contains(life) || words[life] == .isFetching
-            return words[life] != .failed && now < quorumAt + (isFetching ? Self.fetchPatience : Self.patience)
+            let isFetching = asked.contains(life) || outcomes[life] == .isFetching
+            return outcomes[life] != .failed && now < quorumAt + (isFetching ? Self.fetchPatience : Self.patience)
         }
         return comesAlong ? .open : .enough
     }
 
     /// Members that haven't said that they have the shard.
     func lacking(in membership: Membership) -> Int {
-        membership.members.map(\.incarnation).count { !activated.contains($0) && words[$0] != .hasIt }
+        membership.members.map(\.incarnation).count { !activated.contains($0) && outcomes[$0] != .hasIt }
     }
 
     /// Whom to ask now.

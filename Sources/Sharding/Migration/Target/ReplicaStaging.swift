@@ -2,57 +2,53 @@ public import Engines
 public import Keyspace
 public import RaftLog
 
-/// One order to have a shard on this disk, which may come late or twice. One of them fetches at a time.
+/// One replica's execution of a `StageOrder`, which may arrive late or twice. Only one fetches a shard at a time.
 ///
-///     look ─┬─> answer
-///           └─> (its turn) look ─┬─> fetch ─> files are checked ─> rows are read back and checked ─> staged ─> look
-///                                └─> follow ─> a page of changes is checked ─> taken in ─> look
-///
-/// A copy is what the source had when it was made, and follows the source's changes from there until it has what the order
-/// asks for.
-public struct StageCall: Sendable {
-    /// What this replica knows of a shard under an epoch.
+///     look ─┬─> respond
+///           ├─> fetch a verified copy ─> look
+///           └─> follow: fetch a page of changes ─> take it ─> look
+public struct ReplicaStaging: Sendable {
+    /// The replica's state of the shard.
     public enum Known: Sendable, Equatable {
         case activated, rejected, absent
         case staged(StagedShard)
     }
 
     public enum Step: Sendable, Equatable {
-        /// Say what is known: `heard`.
+        /// Read that state, and call `handle`.
         case look
-        /// It is the caller's turn to fetch a copy, which takes the place of any other. Then `end` must be said, whatever comes of it.
+        /// Replace any staged copy with a new one.
         case fetch
-        /// It is the caller's turn to ask a source for what has changed after the index, which answers with `changed`.
+        /// Request the changes after the index, and call `changed`.
         case follow(after: LogIndex)
-        /// Take a page in, unless the copy has come to be another one meanwhile; then look again.
+        /// Apply the page, unless the copy has been replaced, and look again.
         case take(ShardChanges, into: StagedShard)
-        /// It is staged: a replica that waits for it is to try again.
+        /// Apply may continue if it waits for the shard.
         case staged
         case activated
-        /// What is staged here is good for nothing: it goes. Then the order is refused.
+        /// Delete the staged copy, and refuse the order.
         case discard(KvError)
         case refused(KvError)
     }
 
     public let order: StageOrder
-    /// A known defect that is put back, for the simulator to find.
     package var plant: MovePlant?
     private var hasTurn = false
     /// As of the last look.
     private var copy: StagedShard?
-    /// The source has said that nothing more will follow.
+    /// The frozen source has no further changes.
     private var isComplete = false
     private var hasTriedLast = false
     private var hasFetched = false
     /// Where the last page ended inside a log entry. It is not stored, so a later call fetches that entry again.
     private var partialEntry: (after: LogIndex, row: [UInt8])?
 
-    /// Whom to ask for changes, in this order.
+    /// In order of preference.
     public private(set) var sources: [String]
 
     public init(_ order: StageOrder) { (self.order, sources) = (order, order.addresses) }
 
-    /// A source hasn't given a page. It may hang, and would be waited for at each one: it is asked last from now on.
+    /// A source that has failed may hang, so it goes last.
     public mutating func passOver(_ address: String) { sources = sources.filter { $0 != address } + [address] }
 
     /// For `follow`: the last row that the copy has of the next log entry, or empty.
@@ -60,23 +56,23 @@ public struct StageCall: Sendable {
 
     private var shard: ShardEpoch { order.shard }
 
-    /// The source serves the shard: nobody waits for this copy.
+    /// The source still serves the shard, so no client waits for this copy.
     public var hasTime: Bool { if case .through = order.goal { true } else { false } }
 
-    public mutating func heard(_ known: Known, _ desk: inout TargetDesk) -> Step {
+    public mutating func handle(_ known: Known, _ slots: inout StagingSlots) -> Step {
         switch known {
         case .activated: return .activated
         case .rejected: return .refused(KvError(.failedPrecondition, "the move was rejected"))
         case .staged(let staged) where order.goal != .kept || hasFetched:
             if order.goal.isMet(by: staged) {
-                // Nothing has changed since the last round, and so no page has brought the note.
-                guard order.freeze != nil, staged.freeze == nil, takeTurn(&desk) else { return .staged }
+                // Without final changes, no page has recorded the freeze.
+                guard order.freeze != nil, staged.freeze == nil, takeTurn(&slots) else { return .staged }
                 return .take(ShardChanges(through: staged.through, isAll: true, isFrozen: true), into: staged)
             }
             if isComplete {
-                // A source that is frozen has nothing more, however far its log has come since.
+                // A frozen source has no more changes, whatever its log index.
                 if case .through = order.goal { return .staged }
-                // What is frozen doesn't change, so one of the two is damaged, or a change was lost.
+                // A copy is damaged, or a change was lost.
                 return .discard(
                     KvError(
                         .failedPrecondition,
@@ -85,27 +81,27 @@ public struct StageCall: Sendable {
                         frozen shard
                         """))
             }
-            guard takeTurn(&desk) else { return isBeingFetched }
+            guard takeTurn(&slots) else { return isBeingFetched }
             copy = staged
             if let last = order.last, staged.through >= last.after, !hasTriedLast {
                 hasTriedLast = true
-                // What was damaged on its way is asked for.
+                // A page that was damaged in transit is fetched again.
                 if last.page.checksum(of: shard, after: last.after) == last.checksum { return changed(last.page) }
             }
             return .follow(after: staged.through)
         case .absent, .staged:
             partialEntry = nil
-            // What is frozen waits for no place.
-            if hasTurn, hasTime, !desk.beginCopy(shard) { return isBeingFetched }
+            // A frozen shard needs no slot.
+            if hasTurn, hasTime, !slots.beginCopy(shard) { return isBeingFetched }
             hasFetched = hasTurn
             if hasTurn { return .fetch }
-            guard takeTurn(&desk) else { return isBeingFetched }
-            // It may have come between the look and the turn.
+            guard takeTurn(&slots) else { return isBeingFetched }
+            // Another order may have staged it meanwhile.
             return .look
         }
     }
 
-    /// A source has answered. One that doesn't get further than this copy is as good as one that doesn't answer.
+    /// Refuses a page that does not advance the copy.
     public mutating func changed(_ page: ShardChanges) -> Step {
         guard let copy else { return .refused(KvError(.internal, "unexpected page of changes")) }
         if page.isAll, page.isFrozen {
@@ -123,8 +119,7 @@ public struct StageCall: Sendable {
         return .take(page, into: copy)
     }
 
-    /// What is to be noted of a copy that has taken a page in. An order that comes late leaves what is noted of the freeze, unless its
-    /// page has rows.
+    /// The copy's metadata after a page. A late order keeps the recorded freeze, unless its page has rows.
     public func noted(_ copy: StagedShard, with page: ShardChanges) -> StagedShard {
         var copy = copy
         copy.through = max(copy.through, page.through)
@@ -135,8 +130,8 @@ public struct StageCall: Sendable {
         return copy
     }
 
-    private mutating func takeTurn(_ desk: inout TargetDesk) -> Bool {
-        if !hasTurn { hasTurn = desk.take(shard) }
+    private mutating func takeTurn(_ slots: inout StagingSlots) -> Bool {
+        if !hasTurn { hasTurn = slots.take(shard) }
         return hasTurn
     }
 
@@ -144,13 +139,12 @@ public struct StageCall: Sendable {
         .refused(KvError(.busy, "shard \(shard.shard) is being fetched", retryAfterMilliseconds: 100))
     }
 
-    /// The turn is the next one's.
-    public mutating func end(_ desk: inout TargetDesk) {
-        if hasTurn { desk.release(shard) }
+    /// Call it after any outcome.
+    public mutating func end(_ slots: inout StagingSlots) {
+        if hasTurn { slots.release(shard) }
         hasTurn = false
     }
 
-    /// What is wrong with a page that has come.
     public func refusal(of page: ShardChanges, checksum: ContentHash) -> KvError? {
         guard page.checksum(of: shard, after: copy?.through ?? 0) != checksum else { return nil }
         return KvError(

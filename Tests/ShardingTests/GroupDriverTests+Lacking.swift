@@ -5,8 +5,8 @@ import RaftLog
 import Testing
 
 /// What a replica lacks.
-extension MoveDriverTests {
-    func lacking() -> MoveDriver.Standing {
+extension GroupDriverTests {
+    func lacking() -> GroupDriver.Replica {
         var standing = Self.leader()
         standing.leads = false
         standing.leader = ReplicaID(3)
@@ -27,7 +27,7 @@ extension MoveDriverTests {
         }
         bench.driver.observe(Self.leader(term: 6))
         bench.pass(10_000)
-        #expect(!bench.asks.contains { if case .snapshot = $0.question { true } else { false } })
+        #expect(!bench.asks.contains { if case .snapshot = $0.request { true } else { false } })
     }
 
     @Test(arguments: [false, true]) func aSourceThatFailsForAMomentCostsNoSnapshot(isForGood: Bool) throws {
@@ -65,11 +65,11 @@ extension MoveDriverTests {
         #expect(bench.count { $0 == snapshot(3) } == 0)
     }
 
-    func isKept(_ question: MoveQuestion) -> Bool {
+    func isKept(_ question: DriverRequest) -> Bool {
         if case .fetch(let order) = question { order.goal == .kept && order.source.gid == Self.own } else { false }
     }
 
-    func withoutKeptFiles(_ standing: MoveDriver.Standing) throws -> Bench {
+    func withoutKeptFiles(_ standing: GroupDriver.Replica) throws -> Bench {
         var bench = Bench(standing)
         try bench.answer(.failed(.init("none")), where: isKept)
         bench.pass(500)
@@ -87,7 +87,7 @@ extension MoveDriverTests {
         #expect(bench.count(where: isKept) == 0 && bench.count { $0 == snapshot(3) } == 1)
     }
 
-    func snapshot(_ id: UInt64, at address: String? = nil) -> MoveQuestion {
+    func snapshot(_ id: UInt64, at address: String? = nil) -> DriverRequest {
         .snapshot(from: ReplicaID(id), at: address ?? "b\(id)", term: 5)
     }
 
@@ -98,7 +98,7 @@ extension MoveDriverTests {
         standing.leaderAddress = "b7"
         var bench = try withoutKeptFiles(standing)
         for place in [snapshot(7), snapshot(2), snapshot(3)] {
-            #expect(bench.asks.last?.question == place)
+            #expect(bench.asks.last?.request == place)
             try bench.answer(.failed(.init("down"))) { $0 == place }
         }
         bench.pass(500)
@@ -110,7 +110,7 @@ extension MoveDriverTests {
         standing.leaderAddress = "c3"
         var bench = try withoutKeptFiles(standing)
         for place in [snapshot(3, at: "c3"), snapshot(3), snapshot(2)] {
-            #expect(bench.asks.last?.question == place)
+            #expect(bench.asks.last?.request == place)
             try bench.answer(.failed(.init("down"))) { $0 == place }
         }
     }
@@ -135,7 +135,7 @@ extension MoveDriverTests {
         try bench.answer(.failed(.init("being fetched", isBusy: true))) {
             if case .fetch = $0 { true } else { false }
         }
-        #expect(!bench.asks.contains { if case .snapshot = $0.question { true } else { false } })
+        #expect(!bench.asks.contains { if case .snapshot = $0.request { true } else { false } })
         bench.pass(500)
         #expect(bench.count(where: isLeader) == 1)
     }

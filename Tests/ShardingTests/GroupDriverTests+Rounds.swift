@@ -5,7 +5,7 @@ import RaftLog
 import Testing
 
 /// Rounds of copying, and what may come between them.
-extension MoveDriverTests {
+extension GroupDriverTests {
     /// With the first copy under way.
     func copying() throws -> Bench {
         var bench = Bench(Self.leader())
@@ -26,7 +26,7 @@ extension MoveDriverTests {
         return bench
     }
 
-    func isPassOffice(_ question: MoveQuestion) -> Bool { question == .passOffice(to: ReplicaID(3)) }
+    func isPassOffice(_ question: DriverRequest) -> Bool { question == .transferLeadership(to: ReplicaID(3)) }
 
     /// Without its copy it couldn't apply the activation.
     @Test func theLeaderIsWaitedForLongerThanOthers() throws {
@@ -84,7 +84,7 @@ extension MoveDriverTests {
     @Test func noOfficeIsPassedWhileAnotherShardIsFrozen() throws {
         var bench = try staging()
         let frozen = bench.asks
-        bench.asks.removeAll { isStage($0.question) }
+        bench.asks.removeAll { isStage($0.request) }
         try bench.give(Self.map(8, moves: 2))
         let other = ShardEpoch(shard: 1, epoch: 2)
         try bench.answer(.leader("a2"), where: isLeader)
@@ -93,7 +93,7 @@ extension MoveDriverTests {
         try bench.answer(.prepared(PreparedShard(through: 5, bytes: 0), by: "a2"), where: isPrepare)
         try bench.answer(.failed(.init("full"))) { isStage($0, of: 1) }
         for member: UInt64 in [3, 2] { try bench.answer(.staged(isActivated: false)) { isStage($0, of: member) } }
-        bench.asks += frozen.filter { isStage($0.question) }
+        bench.asks += frozen.filter { isStage($0.request) }
         try stageAll(&bench)
         #expect(bench.count(where: isPassOffice) == 0)
         try bench.answer(.done, where: isActivate)
@@ -138,7 +138,7 @@ extension MoveDriverTests {
     }
 
     func pace(_ bench: Bench) -> CopyPace? {
-        bench.asks.compactMap { if case .prepare(_, _, let pace) = $0.question { pace } else { nil } }.first
+        bench.asks.compactMap { if case .prepare(_, _, let pace) = $0.request { pace } else { nil } }.first
     }
 
     func stageAll(_ bench: inout Bench) throws {
@@ -219,12 +219,12 @@ extension MoveDriverTests {
         var bench = try copying()
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 1) }
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
-        let late = try #require(bench.asks.first { isStage($0.question, of: 3) })
+        let late = try #require(bench.asks.first { isStage($0.request, of: 3) })
         bench.asks.removeAll { $0 == late }
         bench.pass(1_000)
         try bench.answer(.prepared(PreparedShard(through: 6, bytes: 0), by: "a2"), where: isPrepare)
         try bench.answer(.frozen(FrozenShard(hashes: hashes, logTime: 9), by: "a2"), where: isFreeze)
-        bench.driver.heard(.staged(isActivated: false), to: late.id, now: bench.now)
+        bench.driver.handle(.staged(isActivated: false), to: late.id, now: bench.now)
         bench.pump()
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 1) }
         #expect(bench.driver.wakeAt > bench.now + 20, "one member has it")
@@ -235,8 +235,8 @@ extension MoveDriverTests {
         let late = bench.asks
         bench.driver.observe(Self.leader(term: 6))
         bench.pump()
-        for ask in late where isStage(ask.question) {
-            bench.driver.heard(.staged(isActivated: false), to: ask.id, now: bench.now)
+        for ask in late where isStage(ask.request) {
+            bench.driver.handle(.staged(isActivated: false), to: ask.id, now: bench.now)
         }
         bench.pump()
         #expect(bench.count(where: isActivate) == 0, "an answer to another term's question")
@@ -267,7 +267,7 @@ extension MoveDriverTests {
         #expect(bench.driver.running.isEmpty)
         #expect(bench.driver.arrivals(now: bench.now).map(\.step) == [.copying])
         if losesLeadership {
-            bench.driver.observe(MoveDriver.Standing(id: ReplicaID(1)))
+            bench.driver.observe(GroupDriver.Replica(id: ReplicaID(1)))
         } else {
             try bench.give(Self.map(8, moves: 0))
         }
@@ -292,7 +292,7 @@ extension MoveDriverTests {
         try bench.answer(.frozen(FrozenShard(hashes: hashes, logTime: 9), by: "a2"), where: isFreeze)
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 1) }
         try bench.answer(.staged(isActivated: false)) { isStage($0, of: 2) }
-        bench.asks.removeAll { isStage($0.question) }
+        bench.asks.removeAll { isStage($0.request) }
         try bench.answer(.done, where: isActivate)
         try bench.answer(.done) { $0 == .report(shard, .activated) }
         try bench.answer(.staged(isActivated: true)) { isStage($0, of: 1) }

@@ -9,17 +9,17 @@ struct MovePlaces {
     private var looking = 0
     private let limit: Int
 
-    init(_ moves: some Sequence<ShardMove>, limit: Int) {
+    init(_ moves: some Sequence<MigrationTarget>, limit: Int) {
         self.limit = limit
         for move in moves { add(move) }
     }
 
-    mutating func add(_ move: ShardMove) {
+    mutating func add(_ move: MigrationTarget) {
         if move.isCollecting {
             (working, collecting) = (working + 1, collecting + 1)
-        } else if move.keepsNobodyWaiting {
+        } else if move.isIdle {
             return
-        } else if move.hasPlace {
+        } else if move.hasSlot {
             working += 1
         } else {
             looking += 1

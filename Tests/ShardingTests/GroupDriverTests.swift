@@ -5,7 +5,7 @@ import RaftLog
 import Testing
 
 /// What a replica does about the shard map, question by question.
-@Suite struct MoveDriverTests {
+@Suite struct GroupDriverTests {
     static let cluster: [UInt8] = [1, 2]
     static let own: GroupID = 2
     let shard = ShardEpoch(shard: 0, epoch: 2)
@@ -19,8 +19,8 @@ import Testing
             }, index: index)
     }
 
-    static func leader(_ members: UInt64 = 3, term: Term = 5) -> MoveDriver.Standing {
-        MoveDriver.Standing(
+    static func leader(_ members: UInt64 = 3, term: Term = 5) -> GroupDriver.Replica {
+        GroupDriver.Replica(
             id: ReplicaID(1), leads: true, term: term, leader: ReplicaID(1), membership: membership(members),
             identity: [2])
     }
@@ -40,21 +40,21 @@ import Testing
 
     /// A driver and what it has asked for.
     struct Bench {
-        var driver: MoveDriver
+        var driver: GroupDriver
         var now: Milliseconds = 1_000
-        var asks: [MoveDriver.Ask] = []
+        var asks: [GroupDriver.Call] = []
         var notes: [String] = []
-        var last: MoveDriver.Effects?
+        var last: GroupDriver.Effects?
 
-        init(_ standing: MoveDriver.Standing) {
-            driver = MoveDriver(group: own, clusterID: cluster, standing, now: 1_000)
+        init(_ standing: GroupDriver.Replica) {
+            driver = GroupDriver(group: own, clusterID: cluster, standing, now: 1_000)
             pump()
         }
 
         mutating func pump() {
             let last = driver.effects(now: now)
             self.last = last
-            asks += last.asks
+            asks += last.calls
             notes += last.notes.map(\.description)
         }
 
@@ -64,9 +64,9 @@ import Testing
         }
 
         /// Answers the first open question that fits.
-        mutating func answer(_ answer: MoveAnswer, where fits: (MoveQuestion) -> Bool) throws {
-            let at = try #require(asks.firstIndex { fits($0.question) }, "nothing like it is asked: \(asks)")
-            driver.heard(answer, to: asks.remove(at: at).id, now: now)
+        mutating func answer(_ answer: DriverResponse, where fits: (DriverRequest) -> Bool) throws {
+            let at = try #require(asks.firstIndex { fits($0.request) }, "nothing like it is asked: \(asks)")
+            driver.handle(answer, to: asks.remove(at: at).id, now: now)
             pump()
         }
 
@@ -74,22 +74,22 @@ import Testing
             try answer(.map(map)) { if case .map = $0 { true } else { false } }
         }
 
-        func count(where fits: (MoveQuestion) -> Bool) -> Int { asks.count { fits($0.question) } }
+        func count(where fits: (DriverRequest) -> Bool) -> Int { asks.count { fits($0.request) } }
     }
 
-    func isStage(_ question: MoveQuestion) -> Bool { if case .stage = question { true } else { false } }
-    func isStage(_ question: MoveQuestion, of member: UInt64) -> Bool {
+    func isStage(_ question: DriverRequest) -> Bool { if case .stage = question { true } else { false } }
+    func isStage(_ question: DriverRequest, of member: UInt64) -> Bool {
         if case .stage(_, let other) = question { other.id.rawValue == member } else { false }
     }
-    func isActivate(_ question: MoveQuestion) -> Bool {
+    func isActivate(_ question: DriverRequest) -> Bool {
         if case .command(.activate) = question { true } else { false }
     }
-    func isLeader(_ question: MoveQuestion) -> Bool { if case .leader = question { true } else { false } }
-    func isFreeze(_ question: MoveQuestion) -> Bool { if case .freeze = question { true } else { false } }
-    func isKeep(_ question: MoveQuestion) -> Bool {
+    func isLeader(_ question: DriverRequest) -> Bool { if case .leader = question { true } else { false } }
+    func isFreeze(_ question: DriverRequest) -> Bool { if case .freeze = question { true } else { false } }
+    func isKeep(_ question: DriverRequest) -> Bool {
         if case .keep(_, for: 1) = question { true } else { false }
     }
-    func isCollect(_ question: MoveQuestion) -> Bool { if case .collect = question { true } else { false } }
+    func isCollect(_ question: DriverRequest) -> Bool { if case .collect = question { true } else { false } }
 
     /// With its members asked to stage the shard.
     func staging() throws -> Bench {
@@ -103,7 +103,7 @@ import Testing
         return bench
     }
 
-    func isPrepare(_ question: MoveQuestion) -> Bool { if case .prepare = question { true } else { false } }
+    func isPrepare(_ question: DriverRequest) -> Bool { if case .prepare = question { true } else { false } }
 
     /// One round of copying, after which nothing is left.
     func copy(_ bench: inout Bench) throws {
@@ -138,7 +138,7 @@ import Testing
         standing.leads = false
         var bench = Bench(standing)
         try bench.give(Self.map())
-        #expect(bench.asks.map(\.question) == [.map(newerThan: 7)])
+        #expect(bench.asks.map(\.request) == [.map(newerThan: 7)])
     }
 
     @Test func aGroupThatWasFoundedAnewBringsNothing() throws {
@@ -147,7 +147,7 @@ import Testing
         var bench = Bench(standing)
         try bench.give(Self.map())
         #expect(bench.last?.isKnown == false)
-        #expect(bench.driver.running.isEmpty && bench.asks.map(\.question) == [.map(newerThan: 7)])
+        #expect(bench.driver.running.isEmpty && bench.asks.map(\.request) == [.map(newerThan: 7)])
     }
 
     @Test func followerOfARebootstrappedGroupIsNotReady() throws {
@@ -176,11 +176,11 @@ import Testing
         map[4] = ShardMap.Row(gid: Self.own, epoch: 5, isBlank: false)
         try bench.give(map)
         try bench.answer(.records([:])) { $0 == .records }
-        let adopt = MoveQuestion.command(.adopt(ShardEpoch(shard: 3, epoch: 1), shardCount: 8))
-        #expect(bench.asks.map(\.question) == [.map(newerThan: 7), adopt])
+        let adopt = DriverRequest.command(.adopt(ShardEpoch(shard: 3, epoch: 1), shardCount: 8))
+        #expect(bench.asks.map(\.request) == [.map(newerThan: 7), adopt])
         try bench.answer(.done) { $0 == adopt }
         try bench.answer(.records([3: ShardRecord(state: .serving, epoch: 1)])) { $0 == .records }
-        #expect(bench.asks.map(\.question) == [.map(newerThan: 7)])
+        #expect(bench.asks.map(\.request) == [.map(newerThan: 7)])
     }
 
     @Test func anAdoptionThatIsRefusedIsNotTriedAgainAtOnce() throws {
@@ -212,7 +212,7 @@ import Testing
         standing.membership = Self.membership(2, index: 40)
         bench.driver.observe(standing)
         bench.pump()
-        let report = MoveQuestion.reportGroup(addresses: ["b1", "b2"], membershipIndex: 40, identity: [2])
+        let report = DriverRequest.reportGroup(addresses: ["b1", "b2"], membershipIndex: 40, identity: [2])
         try bench.answer(.failed(.init("no leader"))) { $0 == report }
         bench.pass(999)
         #expect(bench.count { $0 == report } == 0)
@@ -230,7 +230,7 @@ import Testing
         standing.membership = Self.membership(2, index: 40)
         bench.driver.observe(standing)
         bench.pump()
-        let report = MoveQuestion.reportGroup(addresses: ["b1", "b2"], membershipIndex: 40, identity: [2])
+        let report = DriverRequest.reportGroup(addresses: ["b1", "b2"], membershipIndex: 40, identity: [2])
         try bench.answer(.failed(.init("it shares an address", isForGood: true))) { $0 == report }
         bench.pass(9_999)
         #expect(bench.count { $0 == report } == 0)
@@ -299,7 +299,7 @@ import Testing
     /// Who is fetching a whole copy can't have it in time for a shard that nobody serves.
     @Test func whatIsFrozenWaitsForNoEarlierOrder() throws {
         var bench = try staging()
-        let busy = MoveAnswer.failed(.init("being fetched", isBusy: true))
+        let busy = DriverResponse.failed(.init("being fetched", isBusy: true))
         try bench.answer(busy) { isStage($0, of: 1) }
         try bench.answer(busy) { isStage($0, of: 2) }
         #expect(bench.count(where: isStage) == 1)

@@ -17,7 +17,7 @@ struct MoveTries: Sendable {
         var timeInVain: Milliseconds?
         var hasCopied = false
         var mayBeFrozen = false
-        var hasOfferedOffice = false
+        var hasTransferredLeadership = false
         var restsUntil: Milliseconds = 0
         var lookAt: Milliseconds = 0
         var lookRest = lookRests.lowerBound
@@ -51,26 +51,28 @@ struct MoveTries: Sendable {
         pasts[shard] = past
     }
 
-    mutating func failed(_ move: ShardMove, _ failure: MoveAnswer.Failure, patience: Milliseconds?, now: Milliseconds) {
+    mutating func failed(
+        _ move: MigrationTarget, _ failure: DriverResponse.Failure, patience: Milliseconds?, now: Milliseconds
+    ) {
         var past = past(after: move, patience, now)
         let inVain = past.timeInVain ?? 0
         // A source that won't remove its copy reads all of it for each try.
-        let isRefused = failure.isForGood && move.step == .collecting
+        let isRefused = failure.isForGood && move.status == .collecting
         let rest = min(max(Self.rest, isRefused ? inVain / 4 : 0), Self.refusedRestMax)
         (past.timeInVain, past.restsUntil) = (inVain + rest, now + rest)
         pasts[move.shard] = past
     }
 
     /// Its leader has lost its office.
-    mutating func wasCutShort(_ move: ShardMove, patience: Milliseconds?, now: Milliseconds) {
+    mutating func wasCutShort(_ move: MigrationTarget, patience: Milliseconds?, now: Milliseconds) {
         pasts[move.shard] = past(after: move, patience, now)
     }
 
-    private func past(after move: ShardMove, _ patience: Milliseconds?, _ now: Milliseconds) -> Past {
+    private func past(after move: MigrationTarget, _ patience: Milliseconds?, _ now: Milliseconds) -> Past {
         // A long copy goes on in the next try from where it was, so no single one ends a move.
         let time = min(now - min(now, move.times.began), (patience ?? .max) / 4)
         var past = pasts[move.shard] ?? Past()
-        past.hasOfferedOffice = move.hasOfferedOffice
+        past.hasTransferredLeadership = move.hasTransferredLeadership
         let hasCopied = move.times[.copied] != nil
         // The first try that has brought a copy wasn't in vain: the next one follows it, and has it from the beginning.
         past.timeInVain = hasCopied && !past.hasCopied ? 0 : past.timeInVain.map { $0 + time } ?? 0
@@ -86,7 +88,7 @@ struct MoveTries: Sendable {
 
     func mayBeFrozen(_ shard: ShardEpoch) -> Bool { pasts[shard]?.mayBeFrozen ?? false }
 
-    func hasOfferedOffice(_ shard: ShardEpoch) -> Bool { pasts[shard]?.hasOfferedOffice ?? false }
+    func hasTransferredLeadership(_ shard: ShardEpoch) -> Bool { pasts[shard]?.hasTransferredLeadership ?? false }
 
     /// Its source is to be asked whether it serves the shard.
     func wantsLook(_ shard: ShardEpoch, now: Milliseconds) -> Bool {

@@ -28,7 +28,7 @@ struct MissingShard: Sendable {
     private enum Phase { case begun, findingSource, freezing, fetching, fetchingKept, copying(ReplicaID) }
 
     enum Step {
-        case ask(MoveQuestion, MoveNote?)
+        case ask(DriverRequest, MoveNote?)
         /// Nothing more to be tried for now; whether it has come shows in what the replica waits for.
         case over(MoveNote?)
     }
@@ -37,7 +37,7 @@ struct MissingShard: Sendable {
     ///   - source: of the move, if the map still has it.
     ///   - earlier: the last try, for whichever shard.
     init(
-        _ shard: ShardEpoch, from source: SourceGroup?, to own: Party, _ standing: MoveDriver.Standing,
+        _ shard: ShardEpoch, from source: SourceGroup?, to own: Party, _ standing: GroupDriver.Replica,
         after earlier: MissingShard?
     ) {
         self.shard = shard
@@ -63,7 +63,7 @@ struct MissingShard: Sendable {
         return .ask(.leader(of: source.party.gid, at: source.addresses), nil)
     }
 
-    mutating func heard(_ answer: MoveAnswer, now: Milliseconds) -> Step {
+    mutating func handle(_ answer: DriverResponse, now: Milliseconds) -> Step {
         switch (phase, answer) {
         case (.findingSource, .leader(let leader)):
             guard var source else { return askFellows(nil) }

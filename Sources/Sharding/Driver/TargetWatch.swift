@@ -24,7 +24,7 @@ struct TargetWatch: Sendable {
         return targets.sorted()
     }
 
-    mutating func heard(hasLeader: Bool, _ gid: GroupID, now: Milliseconds) {
+    mutating func handle(hasLeader: Bool, _ gid: GroupID, now: Milliseconds) {
         silentSince[gid] = hasLeader ? nil : silentSince[gid] ?? now
     }
 

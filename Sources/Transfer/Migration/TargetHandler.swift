@@ -7,13 +7,13 @@ internal import RaftHost
 internal import RaftLog
 internal import Synchronization
 
-/// A target replica of migrations. As a `StageCall` decides, it copies a shard into an unmapped family and catches up.
-package final class MoveTarget: Sendable {
+/// A target replica of migrations. As a `ReplicaStaging` decides, it copies a shard into an unmapped family and catches up.
+package final class TargetHandler: Sendable {
     private let node: any ShardNode
     private let state = Mutex(State())
 
     private struct State {
-        var desk = TargetDesk()
+        var slots = StagingSlots()
         var progress: [ShardEpoch: TransferProgress] = [:]
         /// Copies whose request was cancelled, as by an election. The next request resumes them.
         var suspended: [(shard: ShardEpoch, fetch: ExportFetch<FamilyImport>, until: Milliseconds)] = []
@@ -23,7 +23,7 @@ package final class MoveTarget: Sendable {
 
     /// Shards that are being fetched or are staged.
     package func pulling(_ reader: GroupReader) throws(EngineError) -> Set<ShardID> {
-        Set(try reader.stagedShards().map(\.shard)).union(state.withLock { $0.desk.fetching.map(\.shard) })
+        Set(try reader.stagedShards().map(\.shard)).union(state.withLock { $0.slots.fetching.map(\.shard) })
     }
 
     package var transfers: [NodeStatus.Transfer] {
@@ -35,7 +35,7 @@ package final class MoveTarget: Sendable {
         }
     }
 
-    private func known(_ shard: ShardEpoch) async throws -> StageCall.Known {
+    private func known(_ shard: ShardEpoch) async throws -> ReplicaStaging.Known {
         try await node.view { reader in
             switch try reader.decision(shard) {
             case .activated: return .activated
@@ -48,18 +48,18 @@ package final class MoveTarget: Sendable {
     /// Makes sure that the shard is on this disk; true if the log has mapped it already.
     package func stage(_ order: StageOrder) async throws -> Bool {
         let replica = try node.runningReplica()
-        var call = StageCall(order)
+        var call = ReplicaStaging(order)
         call.plant = node.settings.injectedBug
         defer {
             state.withLock { state in
-                call.end(&state.desk)
+                call.end(&state.slots)
                 // Another call may be fetching the shard.
-                if !state.desk.fetching.contains(order.shard) { state.progress[order.shard] = nil }
+                if !state.slots.fetching.contains(order.shard) { state.progress[order.shard] = nil }
             }
         }
         while true {
             let known = try await known(order.shard)
-            switch state.withLock({ call.heard(known, &$0.desk) }) {
+            switch state.withLock({ call.handle(known, &$0.slots) }) {
             case .look: continue
             case .activated: return true
             case .refused(let error): throw error
@@ -83,7 +83,7 @@ package final class MoveTarget: Sendable {
     }
 
     /// Applies one page of changes, from the first source that has more.
-    private func follow(_ call: inout StageCall, after index: LogIndex, _ replica: any RaftReplica) async throws {
+    private func follow(_ call: inout ReplicaStaging, after index: LogIndex, _ replica: any RaftReplica) async throws {
         let order = call.order
         var last: any Error = TransferError("group \(order.source.gid) has no members")
         for address in call.sources {
@@ -112,7 +112,7 @@ package final class MoveTarget: Sendable {
     }
 
     private func take(
-        _ page: ShardChanges, into copy: StagedShard, _ call: StageCall, _ replica: any RaftReplica
+        _ page: ShardChanges, into copy: StagedShard, _ call: ReplicaStaging, _ replica: any RaftReplica
     ) async throws {
         let name = StagedShard.name(call.order.shard)
         _ = try await node.runtime.offload { [node] in
@@ -129,7 +129,7 @@ package final class MoveTarget: Sendable {
     }
 
     /// Loads the shard from the source, or else from another member, and stages it.
-    private func copy(_ call: StageCall, _ replica: any RaftReplica) async throws {
+    private func copy(_ call: ReplicaStaging, _ replica: any RaftReplica) async throws {
         let shard = call.order.shard
         let fetch = await makeFetch(call, replica.status.membership)
         state.withLock { $0.progress[shard] = fetch.progress }
@@ -139,7 +139,7 @@ package final class MoveTarget: Sendable {
             if error is CancellationError {
                 state.withLock { $0.suspended.append((shard, fetch, node.runtime.now + ExportStore.idleTimeout)) }
             } else if refusal(in: error)?.code == .copyDiffers {
-                state.withLock { $0.desk.noteDamage(of: shard, from: fetch.senders[0].address) }
+                state.withLock { $0.slots.noteDamage(of: shard, from: fetch.senders[0].address) }
             } else if let error = error as? TransferError, error.isBusy {
                 throw KvError(.busy, error.description, retryAfterMilliseconds: 500)
             }
@@ -163,7 +163,7 @@ package final class MoveTarget: Sendable {
         }
     }
 
-    private func makeFetch(_ call: StageCall, _ membership: Membership) async -> ExportFetch<FamilyImport> {
+    private func makeFetch(_ call: ReplicaStaging, _ membership: Membership) async -> ExportFetch<FamilyImport> {
         let order = call.order
         if let fetch = takeSuspended(where: { shard, _ in shard == order.shard }).first {
             // Without the source, a copy from before the freeze cannot catch up.
@@ -177,7 +177,7 @@ package final class MoveTarget: Sendable {
             receivers: call.hasTime ? max(1, membership.members.count) : 1)
         let holders = order.holders(own: node.party, membership, node.id).map { holder in
             SourceGroup(
-                party: holder.party, addresses: state.withLock { $0.desk.inOrder(holder.addresses, for: order.shard) })
+                party: holder.party, addresses: state.withLock { $0.slots.inOrder(holder.addresses, for: order.shard) })
         }
         return ExportFetch(.shard(order.shard, isWhole: false), from: holders, terms: terms, on: node) { [node] in
             FamilyImport(format: $0.format, call.hasTime ? .servingShard : .frozenShard, on: node)
@@ -206,7 +206,7 @@ package final class MoveTarget: Sendable {
 
     /// Keeps the batches of a frozen shard for unreachable members, if they fit.
     func keep(_ order: StageOrder, for members: Int) async {
-        guard state.withLock({ $0.desk.beginKeeping(order.shard) }) else { return }
+        guard state.withLock({ $0.slots.beginKeeping(order.shard) }) else { return }
         let fetch = ExportFetch(
             .shard(order.shard, isWhole: true), from: [SourceGroup(party: order.source, addresses: order.addresses)],
             terms: ExportTerms(formats: [ChunkFormat.portable], receivers: 1), on: node
@@ -243,11 +243,11 @@ package final class MoveTarget: Sendable {
         let node = node
         guard let replica = node.replica else { return [] }
         // A fetch that starts after this line is not stale in the snapshot below.
-        let desk = state.withLock { $0.desk }
+        let slots = state.withLock { $0.slots }
         do {
             return try await node.view { reader in
                 let stale = try reader.staleStagedShards()
-                try replica.discardStaged(desk.removable(stale).map(StagedShard.name), noted: nil)
+                try replica.discardStaged(slots.removable(stale).map(StagedShard.name), noted: nil)
                 let undecided = try reader.undecided()
                 let now = node.runtime.now
                 for fetch in self.takeSuspended(where: { !undecided.contains($0) || $1 <= now }) { fetch.discard() }

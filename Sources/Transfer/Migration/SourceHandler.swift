@@ -7,8 +7,8 @@ internal import RaftHost
 package import RaftLog
 internal import Synchronization
 
-/// The source of migrations: it serves the requests of a target group, as a `SourceCall` decides.
-package final class MoveSource: Sendable {
+/// The source of migrations: it serves the requests of a target group, as a `MigrationSource` decides.
+package final class SourceHandler: Sendable {
     package let comparer: ReplicaComparer
     package let waiting: WaitingRequests
     private let node: any ShardNode
@@ -17,7 +17,7 @@ package final class MoveSource: Sendable {
         (self.node, comparer, waiting) = (node, ReplicaComparer(node: node), WaitingRequests(node: node))
     }
 
-    private enum Answer {
+    private enum Response {
         case prepared(PreparedShard)
         case frozen(FrozenShard)
         case done
@@ -32,7 +32,7 @@ package final class MoveSource: Sendable {
         var pace = pace
         // A retry must not export the shard again while the replicas disagree.
         if comparer.witness.hasScanned(shard) { pace.needsHashes = true }
-        guard case .prepared(let prepared) = try await answer(.prepare(shard, for: target, pace)) else {
+        guard case .prepared(let prepared) = try await execute(.prepare(shard, for: target, pace)) else {
             throw Self.unexpectedResponse
         }
         return prepared
@@ -44,14 +44,14 @@ package final class MoveSource: Sendable {
         try await checkTarget(target, at: version, of: shard.shard)
         node.replica?.holdProposals(for: node.pacer.pace.cutoverHold)
         defer { node.replica?.releaseProposals() }
-        guard case .frozen(let frozen) = try await answer(.freeze(shard, for: target, after: index)) else {
+        guard case .frozen(let frozen) = try await execute(.freeze(shard, for: target, after: index)) else {
             throw Self.unexpectedResponse
         }
         return frozen
     }
 
     package func collect(_ shard: ShardEpoch, _ decision: ShardDecision) async throws {
-        guard case .done = try await answer(.collect(shard, decision)) else { throw Self.unexpectedResponse }
+        guard case .done = try await execute(.collect(shard, decision)) else { throw Self.unexpectedResponse }
     }
 
     /// Refuses a fenced shard, and a target group with an older cluster version.
@@ -66,7 +66,7 @@ package final class MoveSource: Sendable {
 
     private func chargeWriters(of shard: ShardID, _ reader: GroupReader) throws(EngineError) {
         guard let changed = try reader.record(shard)?.tracking?.bytes else { return }
-        waiting.source.withLock { $0.brake.charge(shard, changed: changed, now: node.runtime.now) }
+        waiting.source.withLock { $0.throttle.charge(shard, changed: changed, now: node.runtime.now) }
     }
 
     package func adopt(_ map: ShardMap) {
@@ -86,7 +86,7 @@ package final class MoveSource: Sendable {
             return try reader.changes(of: shard, after: index, row: row, bytesMax: node.settings.pageBytes)
         }
         guard let page else { throw Self.notMoving(shard) }
-        waiting.source.withLock { $0.brake.renew(shard.shard, now: node.runtime.now) }
+        waiting.source.withLock { $0.throttle.renew(shard.shard, now: node.runtime.now) }
         return page
     }
 
@@ -94,18 +94,18 @@ package final class MoveSource: Sendable {
         KvError(.failedPrecondition, "shard \(shard.shard) is not migrating under epoch \(shard.epoch)")
     }
 
-    private func answer(_ question: SourceQuestion) async throws -> Answer {
-        var call = SourceCall(question, needsQuorum: try needsQuorum())
-        call.plant = node.settings.injectedBug
-        var step = waiting.source.withLock { call.begin(&$0, now: node.runtime.now) }
+    private func execute(_ request: SourceRequest) async throws -> Response {
+        var machine = MigrationSource(request, needsQuorum: try needsQuorum())
+        machine.plant = node.settings.injectedBug
+        var action = waiting.source.withLock { machine.begin(&$0, now: node.runtime.now) }
         while true {
             waiting.admitWrites()
-            let finding: SourceCall.Finding
-            switch step {
+            let event: MigrationSource.Event
+            switch action {
             case .prepared(let prepared): return .prepared(prepared)
             case .frozen(let frozen): return .frozen(frozen)
             case .done:
-                if let shard = call.thawed { waiting.decide(shard, .stays) }
+                if let shard = machine.unfrozen { waiting.decide(shard, .stays) }
                 return .done
             case .refused(let error, let alarm):
                 if let alarm {
@@ -113,31 +113,31 @@ package final class MoveSource: Sendable {
                     node.integrity.suspect()
                 }
                 throw error
-            case .propose(let command): finding = try await propose(command)
+            case .propose(let command): event = try await propose(command)
             case .confirm(let shard, let isFrozen, let index):
-                finding = .confirmed(try await comparer.confirmedHashes(of: shard, isFrozen: isFrozen, at: index))
-            case .look(let shard):
-                finding = try await node.view { reader in .looked(try SourceCall.Sight(shard, in: reader)) }
-            case .lookBack(let shard, let index):
+                event = .confirmed(try await comparer.confirmedHashes(of: shard, isFrozen: isFrozen, at: index))
+            case .read(let shard):
+                event = try await node.view { reader in .read(try ShardReading(shard, in: reader)) }
+            case .readChanges(let shard, let index):
                 // The followers apply the freeze meanwhile.
                 node.replica?.expedite()
                 // A larger page saves a round trip while the shard is frozen.
                 let bytesMax = 4 * node.settings.pageBytes
-                finding = try await node.view { reader in
-                    .looked(try SourceCall.Sight(shard, after: index, bytesMax: bytesMax, in: reader))
+                event = try await node.view { reader in
+                    .read(try ShardReading(shard, after: index, bytesMax: bytesMax, in: reader))
                 }
-            case .scan(let shard) where call.hasTime: finding = .looked(try await scanFrozen(shard))
+            case .scan(let shard) where machine.hasTime: event = .read(try await scanFrozen(shard))
             case .scan(let shard):
-                finding = try await node.view(at: .low) { reader in
-                    .looked(try SourceCall.Sight(shard.shard, scannedUnder: shard.epoch, in: reader))
+                event = try await node.view(at: .low) { reader in
+                    .read(try ShardReading(shard.shard, scannedUnder: shard.epoch, in: reader))
                 }
             }
-            step = waiting.source.withLock { call.heard(finding, &$0, now: node.runtime.now) }
+            action = waiting.source.withLock { machine.handle(event, &$0, now: node.runtime.now) }
         }
     }
 
     /// The result has no hashes unless the shard is frozen.
-    private func scanFrozen(_ shard: ShardEpoch) async throws -> SourceCall.Sight {
+    private func scanFrozen(_ shard: ShardEpoch) async throws -> ShardReading {
         let (node, rows) = (node, try await node.view { try $0.frozen(shard) })
         var hashes = rows.map { _ in ShardHashes() }
         if case .family(let family)? = rows {
@@ -148,15 +148,15 @@ package final class MoveSource: Sendable {
             }
         }
         // A shard is frozen once per epoch, so one that is still frozen has not changed during the scan.
-        var sight = try await node.view { try SourceCall.Sight(shard.shard, in: $0) }
-        sight.hashes = hashes
-        return sight
+        var reading = try await node.view { try ShardReading(shard.shard, in: $0) }
+        reading.hashes = hashes
+        return reading
     }
 
-    private func propose(_ command: GroupCommand) async throws -> SourceCall.Finding {
+    private func propose(_ command: GroupCommand) async throws -> MigrationSource.Event {
         switch try await node.propose(command) {
-        case .stepped: return .stepped
-        case .outOfStep(let why): return .outOfStep(why)
+        case .stepped: return .applied
+        case .outOfStep(let why): return .void(why)
         default: throw KvError(.internal, "the state machine returned an unexpected result type")
         }
     }
@@ -199,8 +199,8 @@ package final class MoveSource: Sendable {
             if isConfirmedByQuorum {
                 comparer.witness.keep(try MigrationBase(shard, exportedAs: hash, in: reader))
             } else {
-                let sight = try SourceCall.Sight(shard, exportedAs: hash, in: reader)
-                waiting.source.withLock { $0.learn(sight, of: shard) }
+                let reading = try ShardReading(shard, exportedAs: hash, in: reader)
+                waiting.source.withLock { $0.learn(reading, of: shard) }
             }
         }
         return source
@@ -212,7 +212,7 @@ package final class MoveSource: Sendable {
     {
         let (pace, now) = (node.pacer.pace, node.runtime.now)
         if pace.servesOnlyLeaving {
-            waiting.source.withLock { $0.brake.curb(shard, of: size, exportedSince: began, now: now) }
+            waiting.source.withLock { $0.throttle.curb(shard, of: size, exportedSince: began, now: now) }
             let current = try node.engine.snapshot()
             defer { current.close() }
             try node.noticingDamage { try chargeWriters(of: shard, GroupReader(node.layout, in: current)) }

@@ -6,20 +6,20 @@ internal import Logging
 internal import RaftHost
 internal import RaftLog
 
-/// Runs a `MoveDriver`: passes it events, and executes its requests concurrently.
-package final class ShardMover: Sendable {
+/// Runs a `GroupDriver`: passes it events, and executes its requests concurrently.
+package final class DriverRunner: Sendable {
     /// The redirected writes go first, because a new shard map makes work for every node.
     private static let reportDelay: Duration = .milliseconds(10)
 
     private let node: any ShardNode
     private let controllers: any ControllerPeer
-    private let target: MoveTarget
+    private let target: TargetHandler
     private let arrivals: ArrivalLog
     /// Receives every shard map of this cluster.
     private let note: @Sendable (ShardMap) -> Void
 
     package init(
-        node: any ShardNode, controllers: any ControllerPeer, target: MoveTarget, arrivals: ArrivalLog,
+        node: any ShardNode, controllers: any ControllerPeer, target: TargetHandler, arrivals: ArrivalLog,
         note: @escaping @Sendable (ShardMap) -> Void
     ) {
         self.node = node
@@ -30,7 +30,7 @@ package final class ShardMover: Sendable {
     }
 
     private enum Input: Sendable {
-        case answer(MoveAnswer, to: UInt64)
+        case response(DriverResponse, to: UInt64)
         /// The replica has changed, or the timer has fired.
         case woken
     }
@@ -40,21 +40,21 @@ package final class ShardMover: Sendable {
         let (inputs, post) = AsyncStream.makeStream(of: Input.self)
         node.onChange { post.yield(.woken) }
         post.yield(.woken)
-        var driver = MoveDriver(
-            group: node.layout.gid, clusterID: node.party.clusterID, standing, now: node.runtime.now)
-        (driver.patience, driver.limits) = (node.settings.moveTimeout, node.settings.copyLimits)
+        var driver = GroupDriver(
+            group: node.layout.gid, clusterID: node.party.clusterID, replica, now: node.runtime.now)
+        (driver.moveTimeout, driver.limits) = (node.settings.moveTimeout, node.settings.copyLimits)
         driver.plant = node.settings.injectedBug
         await withDiscardingTaskGroup { group in
             var timer: Task<Void, any Error>?
             for await input in inputs {
-                driver.observe(standing)
+                driver.observe(replica)
                 let now = node.runtime.now
-                if case .answer(let answer, let id) = input { driver.heard(answer, to: id, now: now) }
+                if case .response(let response, let id) = input { driver.handle(response, to: id, now: now) }
                 let effects = driver.effects(now: now)
-                tell(effects)
+                publish(effects)
                 arrivals.write(driver.arrivals(now: now), now: now)
-                for ask in effects.asks {
-                    group.addTask { post.yield(.answer(await self.execute(ask.question), to: ask.id)) }
+                for call in effects.calls {
+                    group.addTask { post.yield(.response(await self.execute(call.request), to: call.id)) }
                 }
                 timer?.cancel()
                 timer = node.runtime.timer(at: driver.wakeAt) { post.yield(.woken) }
@@ -64,15 +64,15 @@ package final class ShardMover: Sendable {
         }
     }
 
-    private var standing: MoveDriver.Standing {
-        guard let status = node.replica?.status else { return MoveDriver.Standing(id: node.id) }
-        return MoveDriver.Standing(
+    private var replica: GroupDriver.Replica {
+        guard let status = node.replica?.status else { return GroupDriver.Replica(id: node.id) }
+        return GroupDriver.Replica(
             id: status.id, leads: status.role == .leader && status.hasCommittedInTerm, term: status.term,
             leader: status.leader, leaderAddress: status.leader.flatMap(node.lastAddress(of:)),
             membership: status.membership, waitsFor: status.waitsFor, identity: node.party.identity)
     }
 
-    private func tell(_ effects: MoveDriver.Effects) {
+    private func publish(_ effects: GroupDriver.Effects) {
         if let map = effects.map { note(map) }
         if let isKnown = effects.isKnown { node.noteIsKnown(isKnown) }
         for note in effects.notes {
@@ -83,23 +83,23 @@ package final class ShardMover: Sendable {
 
     // MARK: - Requests
 
-    private func execute(_ question: MoveQuestion) async -> MoveAnswer {
-        do { return try await answer(question) } catch {
+    private func execute(_ request: DriverRequest) async -> DriverResponse {
+        do { return try await respond(request) } catch {
             return .failed(.init(reason(of: error), code: refusal(in: error)?.code))
         }
     }
 
-    private func answer(_ question: MoveQuestion) async throws -> MoveAnswer {
+    private func respond(_ request: DriverRequest) async throws -> DriverResponse {
         let own = node.layout.gid
-        switch question {
+        switch request {
         case .map(let number): return .map(try await controllers.map(newerThan: number))
         case .records:
             let layout = node.layout
-            return try await node.read(isUrgent: true) { try MoveAnswer(recordsIn: GroupReader(layout, in: $0)) }
+            return try await node.read(isUrgent: true) { try DriverResponse(recordsIn: GroupReader(layout, in: $0)) }
         case .decision(let shard):
             let layout = node.layout
             return try await node.read(isUrgent: true) {
-                try MoveAnswer(decisionOf: shard, in: GroupReader(layout, in: $0))
+                try DriverResponse(decisionOf: shard, in: GroupReader(layout, in: $0))
             }
         case .command(let command):
             if case .activate = command { await node.runtime.failpoint("before-activate") }
@@ -121,7 +121,7 @@ package final class ShardMover: Sendable {
             return .done
         case .handOver(let shard, let source):
             defer { node.replica?.releaseProposals() }
-            let address = standing.membership[standing.id]?.address ?? ""
+            let address = replica.membership[replica.id]?.address ?? ""
             try await node.peers.handOver(shard, to: own, leader: address, source)
             // Lets the redirected writes share an fsync with the held ones.
             let hold = min(node.pacer.pace.cutoverHold, ProposalHold.durationMax)
@@ -130,7 +130,7 @@ package final class ShardMover: Sendable {
         case .stage(let order, let member):
             let isActivated = try await node.peers.stage(order, at: member, of: own, clusterID: node.party.clusterID)
             return .staged(isActivated: isActivated)
-        case .passOffice(let successor):
+        case .transferLeadership(let successor):
             node.replica?.transferLeadership(to: successor)
             return .done
         case .report(let shard, let event):
@@ -153,7 +153,7 @@ package final class ShardMover: Sendable {
         }
     }
 
-    private func propose(_ command: GroupCommand) async throws -> MoveAnswer {
+    private func propose(_ command: GroupCommand) async throws -> DriverResponse {
         switch try await node.propose(command) {
         case .stepped: return .done
         case .outOfStep(let why): return .failed(.init(why, isForGood: true))

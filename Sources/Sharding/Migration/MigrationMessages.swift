@@ -2,14 +2,14 @@ public import Engines
 public import Keyspace
 public import RaftLog
 
-/// What a source says of a shard that its log has frozen.
+/// The source's response to a freeze.
 public struct FrozenShard: Sendable, Equatable {
     public var hashes: ShardHashes
     /// The source's log time, which the target's follows.
     public var logTime: Milliseconds
     /// As `Activation.version`.
     public var version: UInt64
-    /// What the copies lack, if it is little.
+    /// Set if the final changes are few.
     public var last: LastChanges?
 
     public init(hashes: ShardHashes, logTime: Milliseconds, version: UInt64 = 0, last: LastChanges? = nil) {
@@ -20,15 +20,13 @@ public struct FrozenShard: Sendable, Equatable {
     }
 }
 
-/// All that has changed in a frozen shard after an index: it travels with what is said of the freeze, so that no member need
-/// ask for it while nobody serves the shard.
+/// The final changes. They travel with the freeze, which saves each member a request during the cutover.
 public struct LastChanges: Sendable, Equatable {
-    /// It is part of a request. More than that members fetch.
+    /// Members fetch larger ones themselves.
     static let bytesMax = 4 << 20
 
     public var after: LogIndex
     public var page: ShardChanges
-    /// Of the page, as its source had it.
     public var checksum: ContentHash
 
     public init(after: LogIndex, page: ShardChanges, checksum: ContentHash) {
@@ -38,8 +36,7 @@ public struct LastChanges: Sendable, Equatable {
     }
 }
 
-/// The nodes of a source group. The one that leads is asked first: a node that is paused or cut off would hold
-/// up every step of a move, and the shard is frozen meanwhile.
+/// The leader is tried first, because an unreachable node would prolong the freeze.
 public struct SourceGroup: Sendable, Equatable {
     public var party: Party
     public var addresses: [String]
@@ -51,20 +48,17 @@ public struct SourceGroup: Sendable, Equatable {
         self.leader = leader
     }
 
-    /// All of them, the leader first.
     public var inOrder: [String] { [leader].compactMap { $0 } + addresses.filter { $0 != leader } }
 }
 
-/// What a target's leader asks of a member of its group: have this shard on your disk, as far as this.
+/// The target leader's request that a member stage a shard.
 public struct StageOrder: Sendable, Equatable {
-    /// What is enough.
     public enum Goal: Sendable, Equatable {
-        /// What the source had applied at this index. It serves the shard, and more will follow.
+        /// The source's state at this log index.
         case through(LogIndex)
-        /// What the source froze.
+        /// The frozen shard.
         case all(ShardHashes)
-        /// What the own group keeps for a member that was away, in the place of what that one has. Whether it is what was frozen
-        /// the entry tells that waits for it.
+        /// A new copy from the member's own group. The waiting log entry checks its hashes.
         case kept
 
         func isMet(by staged: StagedShard) -> Bool {
@@ -78,12 +72,11 @@ public struct StageOrder: Sendable, Equatable {
 
     public var shard: ShardEpoch
     public var goal: Goal
-    /// The source group, and where its members are: whom to ask first comes first.
+    /// The addresses are in order of preference.
     public var source: Party
     public var addresses: [String]
-    /// What is left, if the source has said so.
     public var last: LastChanges?
-    /// To be noted with a copy that is all that was frozen, as long as the move isn't decided.
+    /// Recorded with a complete copy until the migration is decided.
     public var freeze: FreezePoint?
 
     public init(
@@ -96,7 +89,7 @@ public struct StageOrder: Sendable, Equatable {
         self.addresses = addresses
     }
 
-    /// Whom a member asks for a whole copy, group by group: if no node of the source gives one, others of its own may have one.
+    /// The senders of a full copy: the source, and then the member's own group.
     public func holders(own party: Party, _ membership: Membership, _ id: ReplicaID) -> [SourceGroup] {
         let first = SourceGroup(party: source, addresses: addresses)
         let fellows = membership.members.filter { $0.id != id }.map(\.address)
@@ -104,7 +97,7 @@ public struct StageOrder: Sendable, Equatable {
             ? [first] : [first, SourceGroup(party: party, addresses: fellows)]
     }
 
-    /// Whether an export with this content hash (`nil`: it has no rows) is all that was frozen.
+    /// Whether an export has the frozen shard's hash. An export without rows has none.
     public func isAll(_ contentHash: String?) -> Bool {
         guard case .all(let hashes) = goal else { return false }
         return hashes.areThose(of: contentHash)
@@ -124,15 +117,12 @@ extension ShardHashes {
     }
 }
 
-/// What a member asks a node to make files of.
-public enum ExportQuestion: Sendable, Equatable {
+public enum ExportSubject: Sendable, Equatable {
     /// The whole group, for the member of this incarnation.
     case snapshot(for: Incarnation)
-    /// A shard that is on the move: from here, or to here.
-    /// - Parameter isWhole: as it is frozen, for who can't follow its changes.
+    /// A shard that migrates from or to the sender's group. With `isWhole`, the export must follow the freeze.
     case shard(ShardEpoch, isWhole: Bool)
-    /// The whole group in portable chunks, for a tool that is no member.
-    /// - Parameter fromLeader: refuse unless this node leads, and has confirmed that it does.
+    /// A backup of the whole group.
     case copy(fromLeader: Bool)
     case repair(RepairRequest)
 }

@@ -1,19 +1,18 @@
 public import Keyspace
 
-/// Which shards a member is fetching. Each order to stage one is a `StageCall` of its own.
-public struct TargetDesk: Sendable {
-    /// From all sources together; a source makes as many for all targets (`ExportTable.openMax`). More than come from one
-    /// source, so that one that stands still leaves room for others.
+/// The shards that a target replica is fetching.
+public struct StagingSlots: Sendable {
+    /// More than one source may use, so that a stalled source leaves slots for others.
     public static let copiesAtOnce = 8
 
     public private(set) var fetching: Set<ShardEpoch> = []
-    /// Those of them of which a whole copy is fetched. To follow changes nobody waits for a place: the shard may be frozen.
+    /// The full copies among them. Catching up needs no slot, because the shard may be frozen.
     private var copying: Set<ShardEpoch> = []
 
-    /// The last move of each shard whose files were to be kept.
+    /// The last epoch of each shard whose export was to be kept.
     private var kept: [ShardID: UInt64] = [:]
 
-    /// Who has sent files of a shard's last move that were of no use, the latest last.
+    /// The senders of unusable copies, the latest last.
     private var suspects: [ShardID: (epoch: UInt64, addresses: [String])] = [:]
 
     public init() {}
@@ -23,7 +22,7 @@ public struct TargetDesk: Sendable {
         suspects[shard.shard] = (shard.epoch, earlier + [address])
     }
 
-    /// Whom to ask for files first. A suspect would offer the same ones again, for as long as anybody has them open.
+    /// Suspects come last, because they would offer the same export again.
     public func inOrder(_ addresses: [String], for shard: ShardEpoch) -> [String] {
         let suspects = suspects(of: shard)
         return addresses.filter { !suspects.contains($0) } + suspects.filter(addresses.contains)
@@ -33,14 +32,14 @@ public struct TargetDesk: Sendable {
         suspects[shard.shard].flatMap { $0.epoch == shard.epoch ? $0.addresses : nil } ?? []
     }
 
-    /// Whether to fetch files for members that are away: once, however often the end of a move is tried.
+    /// Returns true once for each migration.
     public mutating func beginKeeping(_ shard: ShardEpoch) -> Bool {
         kept.updateValue(shard.epoch, forKey: shard.shard) != shard.epoch
     }
 
     mutating func take(_ shard: ShardEpoch) -> Bool { fetching.insert(shard).inserted }
 
-    /// False: as many are under way as may be.
+    /// Returns false if no slot is free.
     mutating func beginCopy(_ shard: ShardEpoch) -> Bool {
         if copying.count < Self.copiesAtOnce { copying.insert(shard) }
         return copying.contains(shard)
@@ -51,6 +50,5 @@ public struct TargetDesk: Sendable {
         copying.remove(shard)
     }
 
-    /// Of staged shards that no entry can map any more, those that may be forgotten now.
     public func removable(_ stale: [ShardEpoch]) -> [ShardEpoch] { stale.filter { !fetching.contains($0) } }
 }

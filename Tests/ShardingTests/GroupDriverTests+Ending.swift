@@ -5,7 +5,7 @@ import RaftLog
 import Testing
 
 /// Moves that are to end.
-extension MoveDriverTests {
+extension GroupDriverTests {
     static func ending(
         _ phase: ShardMap.Move.Phase, number: UInt64 = 8, from: GroupID = 1, to: GroupID = own
     ) -> ShardMap {
@@ -15,7 +15,7 @@ extension MoveDriverTests {
         return map
     }
 
-    func isCommand(_ command: GroupCommand) -> (MoveQuestion) -> Bool { { $0 == .command(command) } }
+    func isCommand(_ command: GroupCommand) -> (DriverRequest) -> Bool { { $0 == .command(command) } }
 
     @Test func aTargetRejectsAMoveThatIsToEndWhateverItWasAbout() throws {
         var bench = try staging()
@@ -75,7 +75,7 @@ extension MoveDriverTests {
 
     @Test func whatNobodyTakesStaysWithItsSource() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 20_000
+        bench.driver.moveTimeout = 20_000
         try bench.give(Self.ending(.moving, from: Self.own, to: 1))
         var record = ShardRecord(state: .serving, epoch: 1)
         try bench.answer(.records([0: record])) { $0 == .records }
@@ -96,7 +96,7 @@ extension MoveDriverTests {
     /// One move would follow the other at once otherwise, as long as the group is silent.
     @Test func aGroupThatWasSilentBeforeGetsItsTimeForEachMove() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 20_000
+        bench.driver.moveTimeout = 20_000
         try bench.give(Self.ending(.moving, from: Self.own, to: 1))
         var record = ShardRecord(state: .serving, epoch: 1)
         try bench.answer(.records([0: record])) { $0 == .records }
@@ -110,7 +110,7 @@ extension MoveDriverTests {
         next[0].move?.epoch = 3
         record.rejectedEpoch = 2
         // What was asked before the map came isn't judged by it.
-        bench.asks.removeAll { $0.question == .records }
+        bench.asks.removeAll { $0.request == .records }
         try bench.give(next)
         try bench.answer(.records([0: record])) { $0 == .records }
         let again = isCommand(.abandon(ShardEpoch(shard: 0, epoch: 3)))
@@ -123,7 +123,7 @@ extension MoveDriverTests {
 
     @Test func whatIsFrozenIsNotTakenFromATargetThatIsSilent() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 4_000
+        bench.driver.moveTimeout = 4_000
         try bench.give(Self.ending(.moving, from: Self.own, to: 1))
         try bench.answer(.records([0: ShardRecord(state: .frozen(to: 1, epoch: 2), epoch: 1)])) { $0 == .records }
         for _ in 0..<10 {
@@ -136,7 +136,7 @@ extension MoveDriverTests {
     @Test(arguments: [nil, 2_000] as [Milliseconds?])
     func aMoveThatComesNoFurtherIsRejectedByItsTarget(_ patience: Milliseconds?) throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = patience
+        bench.driver.moveTimeout = patience
         try bench.give(Self.map())
         for _ in 0..<4 {
             try bench.answer(.leader(nil), where: isLeader)
@@ -153,7 +153,7 @@ extension MoveDriverTests {
     /// The target may have lost the activation with its disks: then the frozen copy at the source is all there is.
     @Test func whatHasArrivedByTheMapIsNotGivenBackForWantOfPatience() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 2_000
+        bench.driver.moveTimeout = 2_000
         var map = Self.map()
         map[0] = .init(
             gid: Self.own, epoch: 2, move: .init(from: 1, to: Self.own, epoch: 2, phase: .collecting))
@@ -171,7 +171,7 @@ extension MoveDriverTests {
     @Test(arguments: [true, false]) func onlyWhatNobodyWaitsForIsTriedEverMoreRarely(isServed: Bool) throws {
         var bench = Bench(Self.leader())
         try bench.give(Self.map())
-        let refusal = MoveAnswer.failed(.init("no", isForGood: true))
+        let refusal = DriverResponse.failed(.init("no", isForGood: true))
         var tries = 0
         for _ in 0..<240 {
             if bench.count(where: isLeader) > 0 {
@@ -187,7 +187,7 @@ extension MoveDriverTests {
 
     @Test func aMoveThatFailsBehindItsCopyEachTimeEndsToo() throws {
         var bench = Bench(Self.leader())
-        bench.driver.patience = 2_000
+        bench.driver.moveTimeout = 2_000
         try bench.give(Self.map())
         for _ in 0..<8 {
             try bench.answer(.leader("a2"), where: isLeader)
@@ -208,11 +208,11 @@ extension MoveDriverTests {
         let frozen = ShardRecord(state: .frozen(to: 1, epoch: 2), epoch: 1)
         for _ in 0..<3 {
             try bench.answer(.records([0: frozen])) { $0 == .records }
-            #expect(bench.asks.allSatisfy { if case .map = $0.question { true } else { false } })
+            #expect(bench.asks.allSatisfy { if case .map = $0.request { true } else { false } })
             bench.pass(1_000)
         }
         // The target's word has reached the controller, and not this group. (What is asked for is asked anew.)
-        bench.asks.removeAll { $0.question == .records }
+        bench.asks.removeAll { $0.request == .records }
         try bench.give(Self.ending(.rejected, number: 9, from: Self.own, to: 1))
         try bench.answer(.records([0: frozen])) { $0 == .records }
         #expect(bench.count(where: isCommand(.unfreeze(shard))) == 1)
@@ -258,7 +258,7 @@ extension MoveDriverTests {
         if !isOverruled { record.tracking = ShardTracking(epoch: 3, target: 1) }
         try bench.answer(.records([0: record])) { $0 == .records }
         let anew = ShardEpoch(shard: 0, epoch: 6)
-        let commands = bench.asks.compactMap { if case .command(let command) = $0.question { command } else { nil } }
+        let commands = bench.asks.compactMap { if case .command(let command) = $0.request { command } else { nil } }
         #expect(commands == [isOverruled ? .adopt(anew, shardCount: 8) : .thaw(anew)])
     }
 
