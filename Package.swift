@@ -242,6 +242,12 @@ var targets: [Target] = [
             "Bytes", "Engines", "FlotillaSharding", "FlotillaTelemetry", "Keyspace", "RaftHost", "RaftLog", logging,
         ],
         path: "Sources/Transfer", swiftSettings: settings),
+    .testTarget(
+        name: "TransferTests",
+        dependencies: [
+            "Engines", "FlotillaSharding", "FlotillaTelemetry", "FlotillaTransfer", "Keyspace", "RaftLog", logging,
+        ],
+        swiftSettings: tests),
 
     // What the dashboard makes of what the cluster's nodes say, pure.
     .target(

@@ -16,7 +16,7 @@ from checks import check
 from harness import PROGRAM, ROOT, Cluster, Unsupported, built, own_mounts, require, wait_for
 from rpc import Kv, Refused, Session
 
-FORMS = {"rocksdb": "rocksdb-sst-1", "lmdb": "portable-1", "sqlite": "sqlite-db-1"}
+FORMS = {"rocksdb": "rocksdb-batches-1", "lmdb": "portable-1", "sqlite": "portable-1"}
 OTHER = {"rocksdb": "lmdb", "lmdb": "sqlite", "sqlite": "rocksdb"}
 
 

@@ -9,6 +9,7 @@ import signal
 import sqlite3
 import subprocess
 import time
+from pathlib import Path
 
 from abort_checks import all_at
 from checks import check
@@ -78,7 +79,7 @@ def a_leader_whose_disk_alone_stalls_hands_over(engine):
 
 
 @check(["rocksdb", "lmdb"])
-def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
+def killed_receiver_copies_the_shard_again(engine):
     with Cluster(engine, replicas=1, controllers=1, shards=1).up({"FLOTILLA_FAILPOINTS": "piece-fetched=1000"}) as cluster:
         target = 201 - cluster.owners()[0]
         member = cluster.group(target)[0]
@@ -90,11 +91,8 @@ def a_member_that_is_killed_while_it_fetches_goes_on_from_there(engine):
         cluster.run("kv", "put", "meanwhile", "written")
         member.start()
         cluster.wait_settled()
-        resumed = int(re.search(r"bytes resumed=(\d+)", member.log_text())[1])
-        require(resumed > 0, "it has begun again")
         require(cluster.contents() == keys | {"meanwhile": "written"}, "contents differ")
-        wait_for("its files to go", lambda: not os.listdir(os.path.join(member.directory, "staging")))
-        print(f"{resumed} bytes were not fetched again")
+        require(not glob.glob(f"{member.directory}/**/loading-*", recursive=True), "an unfinished table is left")
 
 
 @check(["mixed", "rocksdb"])
@@ -121,9 +119,9 @@ def members_of_several_engines_share_an_export(engine):
             any(row.get("copiedBytes") for row in node["arriving"]) for node in cluster.status(101)))
         pages = [ask(f"127.0.0.1:{port}", "/metrics")[1].decode() for port in members.values()]
         require(any(re.search(r'^flotilla_move_step{.*step="copying".*} 1$', page, re.M) for page in pages), "no metric tells of it")
-        exports = [glob.glob(os.path.join(node.directory, "staging", "out-*", "0")) for node in cluster.group(100)]
+        exports = [glob.glob(f"{node.directory}/staging/out-*/0-0") for node in cluster.group(100)]
         require(all(len(each) <= 1 for each in exports), f"a node has two exports of the shard: {exports}")
-        require(any(os.path.exists(f"{export}/0.chunk") for each in exports for export in each), "none is portable")
+        require(any(Path(path).read_bytes()[:4] == b"FCK1" for each in exports for path in each), "none is portable")
 
 
 @check(["rocksdb"])

@@ -353,13 +353,7 @@ def a_leader_that_hangs_while_it_sends_a_snapshot_is_replaced(engine):
         leader = cluster.leader(100)
         other = next(node for node in cluster.group(100) if node not in (leader, follower))
         follower.start({"FLOTILLA_FAILPOINTS": "piece-fetched=160"})
-
-        def arrives():
-            for place, _, files in os.walk(follower.directory):
-                if any(os.path.getsize(os.path.join(place, file)) > 0 for file in files if "/in" in place):
-                    return True
-            return False
-        wait_for("the first piece of a snapshot", arrives, 60)
+        follower.wait_for_log("held at piece-fetched")
         leader.signal(signal.SIGSTOP)
         began = time.monotonic()
         try:

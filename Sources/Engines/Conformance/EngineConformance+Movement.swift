@@ -44,6 +44,22 @@ extension EngineConformance {
                 }
             }
         },
+        Check("loadedRowsBecomeReadableInKeyOrder") { bench in
+            try bench.withEngine { engine in
+                try engine.createFamily(Families.first)
+                try engine.createFamily(Families.second)
+                let loader = try engine.loader(for: Families.first)
+                let (keys, value) = ((UInt8(1)...20).map { [$0] }, [UInt8](repeating: 7, count: 200_000))
+                for key in keys {
+                    try key.withUnsafeBytes { key in try value.withUnsafeBytes { try loader.add(key: key, value: $0) } }
+                    try engine.put(Families.second, key, key)
+                    let readable = try engine.pairs(Families.first).map(\.key)
+                    try expectEqual(readable, Array(keys.prefix(readable.count)), "keys while loading")
+                }
+                try loader.finish()
+                try expectEqual(try engine.pairs(Families.first).map(\.key), keys, "keys after loading")
+            }
+        },
         Check("exportingAMissingFamilyIsRefused") { bench in
             try bench.withEngine { engine in
                 try engine.createFamily(Families.first)

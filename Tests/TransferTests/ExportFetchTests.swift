@@ -1,0 +1,121 @@
+import Engines
+import FlotillaTransfer
+import Keyspace
+import Synchronization
+import Testing
+
+@Suite struct ExportFetchTests {
+    @Test(arguments: EngineName.durable, EngineName.durable)
+    func fastReceiverNeedsNoFiles(source: EngineName, target: EngineName) async throws {
+        // RocksDB needs two tables for the first family.
+        let (sender, receiver) = (try TestNode(source, rows: [600, 0, 3], valueBytes: 32 << 10), try TestNode(target))
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+        #expect(sender.disk.filesWritten.withLock { $0 } + receiver.disk.filesWritten.withLock { $0 } == 0)
+    }
+
+    @Test func rowsAreVerifiedAndReportedBeforeTheExportEnds() async throws {
+        let (sender, receiver) = (try TestNode(rows: [400], valueBytes: 32 << 10), try TestNode())
+        var progress: NodeStatus.Rebuild?
+        sender.intercept = { [unowned receiver] id, _, _ in
+            guard id.number == 10 else { return true }
+            progress = receiver.pacer.rebuildProgress
+            // The counter adds verified bytes to the received ones.
+            try await eventually { receiver.pacer.transferredBytes.load(ordering: .relaxed) > 11 << 20 }
+            return true
+        }
+        try await receiver.fetch(from: sender)
+        #expect(progress.map { ($0.copiedBytes >> 20, $0.totalBytes >> 20) == (6, 12) } == true)
+        #expect(receiver.pacer.rebuildProgress == nil)
+    }
+
+    @Test(arguments: [false, true]) func brokenAndDamagedBatchesAreReadAgain(isOld: Bool) async throws {
+        let (sender, receiver) = (try TestNode(rows: [200, 5]), try TestNode())
+        var offsets: [UInt64] = []
+        sender.isOld = isOld
+        sender.intercept = { id, offset, bytes in
+            guard id.number == 6 else { return true }
+            offsets.append(offset)
+            if offsets.count == 1 { bytes[30] ^= 1 }
+            if offsets.count == 2 { bytes.removeSubrange(50...) }
+            return offsets.count != 2
+        }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+        #expect(offsets == [0, 0, 50])
+    }
+
+    @Test(arguments: ["damage", "repetition", "silence", "refusal"])
+    func failingSenderIsReplaced(fault: String) async throws {
+        let (first, second, receiver) = (try TestNode(rows: [300]), try TestNode(rows: [200]), try TestNode())
+        var previous: [UInt8] = []
+        first.intercept = { [clock = receiver.clock] id, _, bytes in
+            defer { previous = bytes }
+            guard id.number == 6 else { return true }
+            if fault == "damage" { bytes[30] ^= 1 }
+            if fault == "repetition" { bytes = previous }
+            for _ in 0..<10_000 where fault == "silence" {
+                clock.advance(100)
+                try await Task.sleep(for: .milliseconds(5))
+            }
+            return true
+        }
+        first.confirm = {
+            let offer = try await $0.export($1)
+            if fault == "refusal" { throw KvError(.unavailable, "the replicas differ") }
+            return offer
+        }
+        try await receiver.fetch(from: first, second)
+        #expect(try receiver.hashes() == second.hashes())
+        try await eventually { first.exports.count + second.exports.count == 0 }
+    }
+
+    @Test func copyWithAnotherHashIsRefused() async throws {
+        let (sender, receiver) = (try TestNode(rows: [200]), try TestNode())
+        sender.confirm = {
+            var offer = try await $0.export($1)
+            offer.manifests[0].contentHash = ContentHash(count: 200, high: 1, low: 1).description
+            return offer
+        }
+        let error = await #expect(throws: KvError.self) { try await receiver.fetch(from: sender) }
+        #expect(error?.code == .copyDiffers)
+    }
+
+    @Test(arguments: [1, 200]) func receiverFollowsAVerifierThatStartsOver(rows: Int) async throws {
+        let (sender, receiver) = (try TestNode(rows: [rows, 30]), try TestNode())
+        sender.confirm = {
+            _ = try await $0.export($1)
+            $0.contents.reverse()
+            return try await $0.export($1, at: 2)
+        }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+    }
+
+    @Test(arguments: EngineName.durable) func senderWithoutSpaceScansAgain(engine: EngineName) async throws {
+        let (sender, receiver) = (try TestNode(engine, rows: [200, 0, 90]), try TestNode(engine))
+        sender.disk.spare.withLock { $0 = 0 }
+        // This receiver asks for the exact size first.
+        receiver.disk.spare.withLock { $0 = 1 << 20 }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+        #expect(sender.disk.filesWritten.withLock { $0 } == 0)
+    }
+
+    @Test func receiverWithoutSpaceLoadsNothing() async throws {
+        let (sender, receiver) = (try TestNode(rows: [200]), try TestNode())
+        let families = try receiver.engine.families()
+        receiver.disk.spare.withLock { $0 = 10_000 }
+        await #expect(throws: TransferError.self) { try await receiver.fetch(from: sender) }
+        #expect(try receiver.engine.families() == families)
+        #expect(receiver.transferSpace.lacksSpaceToCatchUp(needsShard: false))
+    }
+}
+
+func eventually(_ condition: () -> Bool, sourceLocation: SourceLocation = #_sourceLocation) async throws {
+    for _ in 0..<12_000 {
+        if condition() { return }
+        try await Task.sleep(for: .milliseconds(5))
+    }
+    Issue.record("the condition never held", sourceLocation: sourceLocation)
+}

@@ -1,0 +1,68 @@
+import Engines
+import FlotillaTransfer
+import Keyspace
+import Synchronization
+import Testing
+
+@Suite struct ExportStoreTests {
+    private func open(_ node: TestNode, epoch: UInt64? = 1, isWhole: Bool = false, formats: [String] = []) async throws
+        -> UInt64
+    {
+        let subject = epoch.map {
+            ExportStore.Subject(shard: ShardEpoch(shard: 1, epoch: $0), isFrozen: isWhole, isWhole: isWhole)
+        }
+        return try await node.exports.open(ExportTerms(formats: formats, receivers: 1)) {
+            try await node.export($0, of: subject)
+        }.id
+    }
+
+    private func readAll(_ node: TestNode, _ ticket: UInt64) async throws -> [[UInt8]] {
+        var batches: [[UInt8]] = []
+        for number in 0..<20 { batches.append(try await node.batch(ticket, BatchID(family: 0, number: number))) }
+        return batches
+    }
+
+    @Test func slowReceiverOfASharedExportReadsFiles() async throws {
+        let node = try TestNode(rows: [200])
+        let (fast, slow) = (try await open(node), try await open(node))
+        _ = try await node.finish(fast)
+        let expected = try await readAll(node, fast)
+        for _ in 0..<2 { node.exports.close(fast) }
+        #expect(node.exports.count == 1 && node.disk.filesWritten.withLock { $0 } > 5)
+        #expect(try await readAll(node, slow) == expected)
+        node.exports.close(slow)
+        try await eventually { directoryEntries("\(node.address)/staging") == [] }
+    }
+
+    @Test func unsuitableExportsAreNotShared() async throws {
+        let node = try TestNode(rows: [200])
+        defer { node.exports.removeAll() }
+        let expected = try await readAll(node, open(node))
+        let late = try await open(node)
+        _ = try await (open(node, isWhole: true), open(node, epoch: 2))
+        #expect(node.exports.count == 4)
+        #expect(try await readAll(node, late) == expected)
+    }
+
+    @Test(arguments: EngineName.durable) func nativeBatchesGoOnlyToTheirEngine(engine: EngineName) async throws {
+        let node = try TestNode(engine, rows: [5])
+        defer { node.exports.removeAll() }
+        for formats in [node.engine.batchFormats, [ChunkFormat.portable]] {
+            #expect(try await node.finish(open(node, formats: formats)).manifests.map(\.format) == [formats[0]])
+        }
+    }
+
+    @Test func eachKindHasALimitAndIdleTicketsExpire() async throws {
+        let node = try TestNode(rows: [200])
+        for epoch in UInt64(1)...8 { _ = try await open(node, epoch: epoch) }
+        let error = await #expect(throws: KvError.self) { try await open(node, epoch: 9) }
+        #expect(error?.code == .busy)
+        let snapshot = try await open(node, epoch: nil)
+        node.clock.advance(11_000)
+        _ = try await open(node, epoch: 9)
+        #expect(node.exports.count == 2)
+        node.clock.advance(61_000)
+        try await eventually { node.exports.count == 0 }
+        await #expect(throws: KvError.self) { try await readAll(node, snapshot) }
+    }
+}
