@@ -24,6 +24,19 @@ import Testing
         #expect(window.next(now: 1) == .produce && window[id(0)] == nil && !window.isJoinable)
     }
 
+    @Test func delayingAFasterReceiverSpendsTheBudget() {
+        var window = window()
+        window.join(8)
+        for number in 1...10 {
+            window.request(id(number), by: 8)
+            _ = window.next(now: UInt64(number - 1) * 100)
+            window.request(id(number), by: 7)
+            #expect(window.next(now: UInt64(number) * 100) == .produce)
+            window.append(id(number), batch, isSnapshotCheap: true)
+        }
+        #expect(window.next(now: 1_000) == .spill(id(10), batch))
+    }
+
     @Test func announcedReceiverIsAwaitedBriefly() {
         var window = window(announced: 2)
         window.request(id(1), by: 7)

@@ -45,15 +45,12 @@ import Testing
         #expect(offsets == [0, 0, 50])
     }
 
-    @Test(arguments: ["damage", "repetition", "silence", "refusal"])
+    @Test(arguments: ["damage", "silence", "refusal"])
     func failingSenderIsReplaced(fault: String) async throws {
         let (first, second, receiver) = (try TestNode(rows: [300]), try TestNode(rows: [200]), try TestNode())
-        var previous: [UInt8] = []
         first.intercept = { [clock = receiver.clock] id, _, bytes in
-            defer { previous = bytes }
             guard id.number == 6 else { return true }
             if fault == "damage" { bytes[30] ^= 1 }
-            if fault == "repetition" { bytes = previous }
             for _ in 0..<10_000 where fault == "silence" {
                 clock.advance(100)
                 try await Task.sleep(for: .milliseconds(5))
@@ -68,6 +65,38 @@ import Testing
         try await receiver.fetch(from: first, second)
         #expect(try receiver.hashes() == second.hashes())
         try await eventually { first.exports.count + second.exports.count == 0 }
+    }
+
+    @Test func repeatedBatchIsRefused() async throws {
+        let (sender, receiver) = (try TestNode(rows: [200]), try TestNode())
+        var previous: [UInt8] = []
+        sender.intercept = { id, _, bytes in
+            if id.number == 6 { bytes = previous } else { previous = bytes }
+            return true
+        }
+        let error = await #expect(throws: KvError.self) { try await receiver.fetch(from: sender) }
+        #expect(error?.message.contains("out of order") == true)
+    }
+
+    @Test(arguments: EngineName.durable.filter { $0 != .rocksdb })
+    func pagesOfADiscardedCopyCountAsFree(engine: EngineName) async throws {
+        let (sender, receiver) = (
+            try TestNode(rows: [100], valueBytes: 8_000), try TestNode(engine, rows: [200], valueBytes: 8_000)
+        )
+        try receiver.engine.compact()
+        try receiver.engine.dropFamily(receiver.contents[0])
+        for _ in 0..<100 { _ = try receiver.engine.reclaim() }
+        receiver.disk.spare.withLock { $0 = 100_000 }
+        try await receiver.fetch(from: sender)
+        #expect(try receiver.hashes() == sender.hashes())
+    }
+
+    @Test func lowEstimateDoesNotFillTheDisk() async throws {
+        let (sender, receiver) = (try TestNode(rows: [900], valueBytes: 64 << 10), try TestNode())
+        sender.estimatedBytes = 1
+        receiver.disk.spare.withLock { $0 = 50 << 20 }
+        await #expect(throws: TransferError.self) { try await receiver.fetch(from: sender) }
+        #expect(try receiver.engine.statistics().storageBytes < 8 << 20)
     }
 
     @Test func copyWithAnotherHashIsRefused() async throws {

@@ -39,9 +39,11 @@ import Testing
         defer { node.exports.removeAll() }
         let expected = try await readAll(node, open(node))
         let late = try await open(node)
-        _ = try await (open(node, isWhole: true), open(node, epoch: 2))
-        #expect(node.exports.count == 4)
+        _ = try await open(node, epoch: 2)
+        #expect(node.exports.count == 3)
         #expect(try await readAll(node, late) == expected)
+        _ = try await open(node, isWhole: true)
+        #expect(node.exports.count == 2, "it replaces the exports from before the freeze")
     }
 
     @Test(arguments: EngineName.durable) func nativeBatchesGoOnlyToTheirEngine(engine: EngineName) async throws {
@@ -58,7 +60,8 @@ import Testing
         let error = await #expect(throws: KvError.self) { try await open(node, epoch: 9) }
         #expect(error?.code == .busy)
         let snapshot = try await open(node, epoch: nil)
-        node.clock.advance(11_000)
+        node.clock.advance(21_000)
+        await #expect(throws: KvError.self) { try await open(node, epoch: 9) }
         _ = try await open(node, epoch: 9)
         #expect(node.exports.count == 2)
         node.clock.advance(61_000)

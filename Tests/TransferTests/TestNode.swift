@@ -85,6 +85,7 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     var contents: [FamilyID] = []
     /// As release 0.3.0, it responds only with the manifests.
     var isOld = false
+    var estimatedBytes: UInt64?
     /// Replaces the comparison with other replicas.
     var confirm: @Sendable (TestNode, ExportTicket) async throws -> ExportOffer = { try await $0.export($1) }
     /// Changes a response. After false, the connection breaks.
@@ -148,9 +149,11 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     }
 
     func open(_ subject: ExportSubject, _ terms: ExportTerms) async throws -> ExportOffer {
-        try await exports.open(isOld ? ExportTerms(formats: [], receivers: 0) : terms) {
+        var offer = try await exports.open(isOld ? ExportTerms(formats: [], receivers: 0) : terms) {
             try await self.confirm(self, $0)
         }
+        if let estimatedBytes { offer.outline?.estimate.bytes = estimatedBytes }
+        return offer
     }
 
     func read(

@@ -25,8 +25,10 @@ extension ReplicaComparer: ExportVerifier {
         while true {
             node.replica?.retainLog(for: receiver)
             if let index = try? await checkpoint() {
+                // A slow receiver prolongs the export, which must not use up the retries.
+                let mayRetry = node.runtime.now < deadline
                 let offer = try await verify(.snapshot, of: nil, at: index, for: receiver, export)
-                guard offer.isUnverified, node.runtime.now < deadline else { return offer }
+                guard offer.isUnverified, mayRetry else { return offer }
             } else if node.runtime.now >= deadline {
                 // The group may be unable to commit until the receiver has this snapshot.
                 var offer = try await export(nil)

@@ -49,6 +49,11 @@ package final class TransferSpace: Sendable {
         return fits ? promise : nil
     }
 
+    /// For the files of an export that cannot do without them.
+    func reserveWithMargin(_ bytes: UInt64) -> DiskRoom.Promise? {
+        bytes.addingClamped(bytes / 8 + 2 * Self.exportMarginBytes) <= availableBytes ? reserve(bytes) : nil
+    }
+
     /// Returns `nil` for a backup soon after a stream was ended, while the engine may still hold that space. It blocks.
     func streamAllowance(isBackup: Bool) -> StreamAllowance? {
         if isBackup, runtime.now < backupsResumeAt.withLock({ $0 }) { return nil }

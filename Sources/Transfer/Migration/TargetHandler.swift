@@ -210,12 +210,13 @@ package final class TargetHandler: Sendable {
         let fetch = ExportFetch(
             .shard(order.shard, isWhole: true), from: [SourceGroup(party: order.source, addresses: order.addresses)],
             terms: ExportTerms(formats: [ChunkFormat.portable], receivers: 1), on: node
-        ) { [self] offer in
-            try checkMayKeep(offer.size.bytes, isStored: false)
-            return try BatchFiles(on: node)
-        }
+        ) { [node] _ in try BatchFiles(on: node) }
         var files: BatchFiles?
         do {
+            let estimate = try await node.view { [node] in
+                try $0.family(order.shard.shard).map(node.engine.statistics(of:))
+            }
+            try checkMayKeep(estimate?.bytes ?? 0, isStored: false)
             let (offer, stored) = try await fetch.run()
             files = stored
             guard order.isAll(offer.manifests.first?.contentHash) else {

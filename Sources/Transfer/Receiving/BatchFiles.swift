@@ -3,6 +3,8 @@ internal import Keyspace
 
 /// Stores batches as files, which this node serves to other members later.
 struct BatchFiles: BatchSink {
+    static let loadsIntoEngine: Bool = false
+
     let directory: String
     private let node: any TransferNode
 

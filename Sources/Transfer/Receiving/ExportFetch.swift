@@ -8,6 +8,9 @@ internal import Synchronization
 
 /// The destination of one export's batches.
 protocol BatchSink: Sendable {
+    /// It can use the free pages in the engine's files, which a discarded copy leaves behind.
+    static var loadsIntoEngine: Bool { get }
+
     /// An empty batch ends its family.
     func add(_ batch: [UInt8], _ id: BatchID) async throws
     /// Throws unless the stored data matches the confirmed manifests.
@@ -31,7 +34,11 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
 
     private var reader: ExportReader?
     private var sink: Sink?
+    /// Of the export that the sink receives.
+    private var header: [UInt8] = []
     private var reservation: DiskRoom.Promise?
+    private var storedBytes: UInt64 = 0
+    private var reusableBytes: UInt64 = 0
     /// A batch that has arrived, and is not stored yet.
     private var pending: (id: BatchID, bytes: [UInt8])?
 
@@ -100,7 +107,6 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
                 // The confirmation has the reason, or another export.
                 isComplete = false
             }
-            let header = reader.offer.header
             try await reader.confirm()
             guard isComplete, reader.offer.header == header else {
                 discardCopy()
@@ -114,24 +120,45 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
     }
 
     private func begin(_ reader: ExportReader) async throws -> Sink {
-        // An estimate must neither refuse a copy that fits, nor fill the disk.
-        if !space.hasAmpleSpace(for: reader.offer.size.bytes) { try await reader.confirm() }
-        let bytes = reader.offer.size.bytes
-        reservation = space.reserve(bytes)
-        guard reservation != nil else {
-            space.noteShortage(of: subject, taking: bytes)
-            throw lackOfSpace(
-                "a transfer needs \(bytes >> 20) MiB of disk space, and \(space.availableBytes >> 20) MiB are free")
+        storedBytes = 0
+        if Sink.loadsIntoEngine {
+            reusableBytes = try await node.runtime.offload { [node] in
+                (try? node.engine.statistics().reusableBytes) ?? 0
+            }
         }
+        try await reserve(reader.offer.size.bytes, reader)
         space.forgetShortage(of: subject)
+        header = reader.offer.header
         reader.rewind()
         return try await makeSink(reader.offer)
     }
 
+    /// Unless the estimated total fits easily, it asks for the exact one.
+    private func reserve(_ estimate: UInt64, _ reader: ExportReader) async throws {
+        func remainder(of total: UInt64) -> UInt64 { total - min(total, max(storedBytes, reusableBytes)) }
+        reservation = nil
+        if !space.hasAmpleSpace(for: remainder(of: estimate)) { try await reader.confirm() }
+        let total = reader.offer.outline == nil ? reader.offer.size.bytes : estimate
+        reservation = space.reserve(remainder(of: total))
+        guard reservation == nil else { return }
+        space.noteShortage(of: subject, taking: total - min(total, reusableBytes))
+        throw lackOfSpace(
+            "a transfer needs \(remainder(of: total) >> 20) MiB of disk space, and \(space.availableBytes >> 20) MiB are free"
+        )
+    }
+
     private func copy(from reader: ExportReader, to sink: Sink) async throws {
-        if pending == nil { pending = try await reader.next() }
-        while let (id, batch) = pending.take() {
-            guard space.canStore(batch.count) else { throw EngineError.noSpace(place: "a transfer") }
+        if pending == nil, reader.offer.header == header { pending = try await reader.next() }
+        while let (id, batch) = pending {
+            // The estimate of compressed rows can be far too low.
+            if reader.offer.outline != nil, storedBytes > reader.offer.size.bytes {
+                try await reserve(progress.current.totalBytes, reader)
+            }
+            guard reader.offer.header == header else { return }
+            (pending, storedBytes) = (nil, storedBytes + UInt64(batch.count))
+            guard storedBytes <= reusableBytes || space.canStore(batch.count) else {
+                throw EngineError.noSpace(place: "a transfer")
+            }
             // A cancellation does not interrupt it, so the transfer can resume after this batch.
             let storing = node.runtime.spawn { try await sink.add(batch, id) }
             do { pending = try await reader.next() } catch {
@@ -139,7 +166,7 @@ final class ExportFetch<Sink: BatchSink>: @unchecked Sendable {
                 throw error
             }
             try await storing.value
-            reservation?.used(UInt64(batch.count))
+            if storedBytes > reusableBytes { reservation?.used(UInt64(batch.count)) }
         }
     }
 

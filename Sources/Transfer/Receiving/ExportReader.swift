@@ -138,7 +138,9 @@ final class ExportReader: @unchecked Sendable {
         } catch {
             try checkIsWanted()
             let code = refusal(in: error)?.code
-            throw error as? Failure ?? Failure(reason: reason(of: error), code: code, isRetriable: code == nil)
+            // The sender's verdict on a whole export is final.
+            let isRetriable = timeout == Self.readTimeout ? code != .notFound : code == nil
+            throw error as? Failure ?? Failure(reason: reason(of: error), code: code, isRetriable: isRetriable)
         }
     }
 

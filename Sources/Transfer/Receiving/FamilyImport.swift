@@ -22,6 +22,8 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
         var hashes: [ShardHashes] = []
     }
 
+    static let loadsIntoEngine: Bool = true
+
     private let node: any TransferNode
     private let format: String
     private let purpose: Purpose
@@ -51,7 +53,7 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
             }
             do { try batch.isEmpty ? importer.take()?.finish() : importer?.add(batch) } catch let error as EngineError
                 where error.isDamage
-            { throw ExportReader.Failure(reason: error.description) }
+            { throw alarm("an intact batch fails to load: \(error)") }
         }
         state.update {
             $0.hasNewRows = true
@@ -65,10 +67,12 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
         let (found, sent) = (hashes.map(\.sum.description), manifests.map(\.contentHash))
         guard found != sent, node.settings.injectedBug != .skipsHashes || purpose == .rebuild else { return }
         let difference = zip(found, sent).first(where: !=).map { ": \($0) instead of \($1)" } ?? ""
-        let refusal = KvError(
-            .copyDiffers, "the loaded rows read back differently\(difference); check this node's disk")
-        node.log.critical("\(refusal.message); the copy is discarded, and the source keeps its data")
-        throw refusal
+        throw alarm("the loaded rows read back differently\(difference)")
+    }
+
+    private func alarm(_ reason: String) -> KvError {
+        node.log.critical("\(reason); the copy is discarded, and the source keeps its data; check this node's disk")
+        return KvError(.copyDiffers, reason)
     }
 
     func discard() {

@@ -26,6 +26,8 @@ package struct BatchWindow: Sendable {
     private var positions: [UInt64: BatchID] = [:]
     private var budget: Milliseconds = budgetMax
     private var waitingSince: Milliseconds?
+    /// A receiver has read all batches, and waits for a slower one.
+    private var delaysReceiver: Bool = false
     /// No batch has been discarded, so another receiver can start.
     package private(set) var isJoinable: Bool = true
 
@@ -54,7 +56,7 @@ package struct BatchWindow: Sendable {
     /// - Parameter isSnapshotCheap: the open snapshot does not make the engine's files grow.
     package mutating func append(_ id: BatchID, _ bytes: [UInt8], isSnapshotCheap: Bool) {
         batches.append((id, bytes))
-        guard isSnapshotCheap, budget > 0 else { return }
+        guard !exchange(&delaysReceiver, with: false), isSnapshotCheap, budget > 0 else { return }
         budget = min(Self.budgetMax, budget + Milliseconds(bytes.count / Self.bytesPerMillisecondMin))
     }
 
@@ -67,6 +69,9 @@ package struct BatchWindow: Sendable {
             if isUnread || (missingReceivers > 0 && now < joinDeadline) {
                 guard budget > 0 else { return .spill(oldest.id, oldest.bytes) }
                 waitingSince = now
+                if let newest = batches.last, positions.values.contains(where: { $0 > newest.id }) {
+                    delaysReceiver = true
+                }
                 return .wait(until: min(now + budget, isUnread ? .max : joinDeadline))
             }
             batches.removeFirst()

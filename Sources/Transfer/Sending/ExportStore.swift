@@ -60,7 +60,7 @@ package final class ExportStore: Sendable {
     private static let ticketsMax: Int = 1_024
     static let idleTimeout: Milliseconds = 60_000
     /// While a limit is reached. A receiver that has crashed never closes its ticket.
-    private static let busyIdleTimeout: Milliseconds = 10_000
+    private static let busyIdleTimeout: Milliseconds = 20_000
     private static let keptTimeout: Milliseconds = 600_000
     private static let keptMax: Int = 256
     /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB. Larger pieces are copied more often.
@@ -194,32 +194,37 @@ package final class ExportStore: Sendable {
         _ source: @escaping @Sendable () throws -> ExportSource
     ) async throws -> ExportOffer {
         let kind: Kind = subject.map { $0.isWhole ? .copyToKeep : $0.isFrozen ? .lateCopy : .firstCopy } ?? .snapshot
-        if state.withLock({ Self.isFull(kind, $0.entries) }) { expire(after: Self.busyIdleTimeout, kind) }
-        let result = try change { state in
+        if let subject, subject.isWhole, subject.isFrozen {
+            // The source is about to delete the shard, so an earlier copy could not catch up.
+            change(removing: { $0.subject?.shard == subject.shard && $0.subject?.isFrozen == false }, { _ in })
+        }
+        let entry = try change { state -> Entry? in
             guard var receiver = state.receivers[ticket.id] else { throw ExportStream.missing }
             if let earlier = receiver.export {
                 earlier.leave(ticket.id)
                 receiver.isSuperseded = true
             }
-            let entry =
-                try Self.share(subject, with: ticket, state.entries)
-                ?? {
-                    guard !Self.isFull(kind, state.entries) else { throw Self.busy }
-                    // Beyond the memory of four exports, each one gets an eighth.
-                    var bytes = node.settings.windowBytes
-                    if state.entries.reduce(0, { $0 + $1.export.memoryBytes }) >= 4 * bytes { bytes /= 8 }
-                    let window = BatchWindow(bytesMax: bytes, receivers: ticket.terms.receivers, now: runtime.now)
-                    let export = ExportStream(window, isMigration: subject != nil, on: node)
-                    _ = export.join(ticket)
-                    let result = runtime.spawn { try await export.run(source) }
-                    state.entries.append(Entry(export: export, result: result, subject: subject, kind: kind))
-                    return state.entries[state.entries.count - 1]
-                }()
-            receiver.export = entry.export
+            var entry = Self.share(subject, with: ticket, state.entries)
+            if entry == nil, !Self.isFull(kind, state.entries) {
+                // Beyond the memory of four exports, each one gets an eighth.
+                var bytes = node.settings.windowBytes
+                if state.entries.reduce(0, { $0 + $1.export.memoryBytes }) >= 4 * bytes { bytes /= 8 }
+                let window = BatchWindow(bytesMax: bytes, receivers: ticket.terms.receivers, now: runtime.now)
+                let export = ExportStream(window, isMigration: subject != nil, on: node)
+                _ = export.join(ticket)
+                let result = runtime.spawn { try await export.run(source) }
+                state.entries.append(Entry(export: export, result: result, subject: subject, kind: kind))
+                entry = state.entries.last
+            }
+            receiver.export = entry?.export
             state.receivers[ticket.id] = receiver
-            return entry.result
+            return entry
         }
-        return try await result.value
+        guard let entry else {
+            expire(after: Self.busyIdleTimeout, kind)
+            throw Self.busy
+        }
+        return try await entry.result.value
     }
 
     private static func share(_ wanted: Subject?, with ticket: ExportTicket, _ entries: [Entry]) -> Entry? {

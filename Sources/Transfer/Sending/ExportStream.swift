@@ -100,7 +100,7 @@ final class ExportStream: Sendable {
         }
         if let cached { return cached }
         return try await node.runtime.offload { [self] in
-            if let directory, let bytes = try? node.files.read(id.path(in: directory)) { return bytes }
+            if let directory { return try node.files.read(id.path(in: directory)) }
             guard let bytes = try withScan({ try $0.rebuild(id) }) else { throw Self.missing }
             return bytes
         }
@@ -144,10 +144,13 @@ final class ExportStream: Sendable {
     private func begin(_ open: () throws -> ExportSource) throws -> (ExportSource, ExportOffer) {
         let source = try node.noticingDamage(open)
         let estimate = FamilyStatistics(sum: source.families.compactMap { try? node.engine.statistics(of: $0) })
-        // Only portable chunks can be scanned again.
-        let mayBePinned = !node.transferSpace.hasAmpleSpace(for: estimate.bytes)
+        // Only portable chunks can be scanned again, so native batches need space for files from the start.
+        let isNative = state.withLock { $0.formats[0] != ChunkFormat.portable }
+        let reservation = isNative ? node.transferSpace.reserveWithMargin(estimate.bytes) : nil
         let offer = state.update { state in
-            state.formats = [mayBePinned ? ChunkFormat.portable : state.formats[0]]
+            (state.formats, state.reservation) = (
+                [reservation == nil ? ChunkFormat.portable : state.formats[0]], reservation
+            )
             let offer = ExportOffer(
                 id: 0, header: source.header,
                 outline: .init(format: state.formats[0], familyCount: source.families.count, estimate: estimate))

@@ -7,6 +7,7 @@ import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
+internal import FlotillaSharding
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
