@@ -12,11 +12,17 @@ extension RoundRunner {
             try makeDirectory(path)
             try receiver.createFamily(BenchFamily.incoming)
             let subject = loaded.subject
+            // Some subjects sync their files while exporting, and the others would pay for that while ingesting.
+            func syncedExport() throws -> Exported {
+                let exported = try subject.export(BenchFamily.data, to: path)
+                for name in directoryEntries(path) ?? [] { try syncFile("\(path)/\(name)") }
+                return exported
+            }
             switch cell.workload {
             case .export:
-                try metered(&round, data.keys) { try check(try subject.export(BenchFamily.data, to: path), data) }
+                try metered(&round, data.keys) { try check(syncedExport(), data) }
             case .ingest:
-                let exported = try subject.export(BenchFamily.data, to: path)
+                let exported = try syncedExport()
                 try metered(&round, data.keys) {
                     try receiver.ingest(exported, from: path, into: BenchFamily.incoming)
                 }
