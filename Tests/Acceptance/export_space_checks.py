@@ -27,7 +27,8 @@ def small_disk_streams_compressed_rows_when_their_files_outgrow_it(engine):
             disks.run([("SET", f"key{number}", bytes(1_000_000))])
         cluster.run("group", "compact", "--force")
         disks.leave_free(node, 60)
-        cluster.run(*backup_command(cluster))
+        # With a rate limit, the node writes files first.
+        cluster.run(*backup_command(cluster), "--rate=1GiB")
         cluster.run("snapshot", "verify", f"{cluster.path}/backup")
         node.wait_for_log("exporting without files")
         require("nearly full" not in node.log_text(), "the export filled the disk")
