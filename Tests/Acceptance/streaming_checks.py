@@ -18,7 +18,7 @@ def fill(cluster, mebibytes):
 
 @check(["lmdb"])
 def rebuild_reports_bytes_rate_and_remaining_time(engine):
-    progress = r"rebuilding: .* of .*MiB \(\d+%\), .*/s, \d+ s left"
+    progress = r"(rebuilding:|catching up,) [^,]* of [^,]*MiB[^,]*, [^,]*iB/s, \d+ s left"
     with one_host(engine, shards=1, flags=["--move-rate", "1"]).up() as cluster, ThreadPoolExecutor() as pool:
         pairs = fill(cluster, 6)
         cluster.add_host().start()

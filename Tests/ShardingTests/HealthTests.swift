@@ -63,6 +63,8 @@ import Testing
         }
         #expect(transfers([group(2)]) == 12)
         #expect(transfers([group(2)], migrating: [1, 2]) == 0)
+        let rebuild = NodeStatus.Rebuild(copiedBytes: 1, totalBytes: 2, bytesPerSecond: 1)
+        #expect(transfers([group(2) { if $0?.id == 1 { $0?.rebuild = rebuild } }]) == 0)
         #expect(transfers([group(2) { $0?.isShortOfSpace = true }]) == 0)
         #expect(transfers([group(2) { if $0?.id == 1 { $0?.balancesLeaders = false } }]) == 0)
         #expect(transfers([group(2), group(0) { $0?.balancesLeaders = false }]) == 0)

@@ -67,6 +67,20 @@ import Testing
         try await eventually { first.exports.count + second.exports.count == 0 }
     }
 
+    @Test func manySmallRowsDoNotDistortTheProgress() async throws {
+        let (sender, receiver) = (try TestNode(rows: [100, 0], valueBytes: 32 << 10), try TestNode())
+        var small = WriteBatch()
+        for number in 0..<5_000 { small.put(sender.contents[0], key: "a\(number)".utf8, value: [1]) }
+        try sender.engine.write(small, durability: .buffered)
+        var totals: Set<UInt64?> = []
+        sender.intercept = { [unowned receiver] _, _, _ in
+            totals.insert(receiver.pacer.rebuildProgress.map { $0.totalBytes >> 20 })
+            return true
+        }
+        try await receiver.fetch(from: sender)
+        #expect(totals == [3])
+    }
+
     @Test func repeatedBatchIsRefused() async throws {
         let (sender, receiver) = (try TestNode(rows: [200]), try TestNode())
         var previous: [UInt8] = []

@@ -41,7 +41,7 @@ package struct LeaderBalance: Sendable {
 
     /// Call it periodically. A target must have been ready in the previous call too.
     ///
-    /// - Parameter migrating: groups whose leaders stay, because a new leader would restart the copy.
+    /// - Parameter migrating: groups whose leaders stay, because a new leader would interrupt the migration.
     package mutating func plan(_ groups: [GroupHealth], migrating: Set<GroupID>, now: Milliseconds) -> [Transfer] {
         defer { previouslyReady = Set(groups.flatMap { $0.readyMembers.map(Process.init) }) }
         attempts = attempts.filter { now < $0.value.time + 2 * Self.backoff.upperBound }
@@ -56,7 +56,8 @@ package struct LeaderBalance: Sendable {
         func load(_ member: GroupHealth.Member) -> Int { counts[host(of: member.address)] ?? 0 }
         var transfers: [Transfer] = []
         for group in groups.sorted(by: { $0.gid > $1.gid }) where isEnabled(group) && !migrating.contains(group.gid) {
-            guard let leader = group.leader,
+            // A new leader would send its snapshot from the start.
+            guard let leader = group.leader, group.members.allSatisfy({ $0.status?.rebuild == nil }),
                 let target = group.readyMembers.filter({ isEligible($0, now: now) }).min(by: { load($0) < load($1) }),
                 let id = target.status?.id, load(leader) - load(target) >= (group.gid == .controller ? 1 : 2)
             else { continue }

@@ -4,7 +4,7 @@ internal import Keyspace
 internal import RaftLog
 internal import Synchronization
 
-/// The bytes of an incoming transfer. The total starts as the sender's estimate, and becomes exact as rows arrive.
+/// The bytes of an incoming transfer. The total is the sender's estimate, unless the export was complete at the start.
 final class TransferProgress: Sendable {
     private struct State {
         var expected: FamilyStatistics = FamilyStatistics(keys: 0, bytes: 0)
@@ -40,10 +40,12 @@ final class TransferProgress: Sendable {
         let copied = state.bytes + state.partialBytes
         var total = state.expected.bytes
         if !state.isExact {
-            // The engine's bytes per row include its overhead and compression. The observed figure gains weight.
-            let done = min(1, Double(state.rows) / Double(max(1, state.expected.keys)))
-            let whole = (1 - done) * Double(total) + Double(state.bytes)
-            total = state.bytes.addingClamped(UInt64(min((1 - done) * whole, 1e18)))
+            // Rows differ in size, so their count is a guide only where compression has made the estimate far too low.
+            if state.bytes > total.addingClamped(total / 4) {
+                total = UInt64(
+                    min(Double(state.bytes) * Double(state.expected.keys) / Double(max(1, state.rows)), 1e18))
+            }
+            total = max(total, copied + copied / 50)
         }
         return NodeStatus.Rebuild(
             copiedBytes: copied, totalBytes: total,

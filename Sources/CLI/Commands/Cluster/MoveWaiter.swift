@@ -24,8 +24,7 @@ struct MoveWaiter {
         while true {
             let line: String
             if let move = config.map.row(shard)?.move, move.to == target {
-                let nodes = await statuses.promptStatuses(
-                    of: [move.from, move.to].flatMap { config.map.groups[$0]?.addresses ?? [] })
+                let nodes = await nodes(of: move, in: config.map, statuses)
                 estimate.record(
                     nodes.flatMap(\.copySteps).filter { $0.shard == shard && $0.epoch == move.epoch },
                     now: UInt64((.now - start) / .milliseconds(1)))
@@ -55,6 +54,25 @@ struct MoveWaiter {
         do { return try await client.query(newerThan: config.map.number, wait: Self.pollInterval) } catch {
             note("flotilla: \(error.message); the migration continues, and `controller moves` shows it")
             throw Exit.outcomeUnknown
+        }
+    }
+
+    /// Leaves out the nodes that do not respond promptly.
+    private func nodes(of move: ShardMap.Move, in map: ShardMap, _ client: StatusClient) async -> [NodeStatus] {
+        let addresses = [move.from, move.to].flatMap { map.groups[$0]?.addresses ?? [] }
+        return await withTaskGroup(of: [NodeStatus]?.self) { tasks in
+            for address in addresses { tasks.addTask { (try? await [client.node(address)]) ?? [] } }
+            tasks.addTask {
+                try? await Task.sleep(for: Self.pollInterval * 2)
+                return nil
+            }
+            defer { tasks.cancelAll() }
+            var nodes: [NodeStatus] = []
+            for _ in addresses {
+                guard case let response?? = await tasks.next() else { break }
+                nodes += response
+            }
+            return nodes
         }
     }
 

@@ -1,4 +1,3 @@
-import Client
 import FlotillaCommandSupport
 internal import Keyspace
 
@@ -14,30 +13,5 @@ extension NodeStatus {
         guard let rebuild, rebuild.totalBytes > 0 else { return nil }
         return "rebuilding: "
             + progressText(rebuild.copiedBytes, of: rebuild.totalBytes, bytesPerSecond: rebuild.bytesPerSecond)
-    }
-
-    /// With the group and the replica's address.
-    var rebuildLine: String? {
-        rebuildText.map { "\(gid == .controller ? "controller" : "group \(gid)"): \(address) is \($0)" }
-    }
-}
-
-extension StatusClient {
-    /// Leaves out the nodes that do not respond within a second.
-    func promptStatuses(of addresses: [String]) async -> [NodeStatus] {
-        await withTaskGroup(of: [NodeStatus]?.self) { tasks in
-            for address in addresses { tasks.addTask { (try? await [self.node(address)]) ?? [] } }
-            tasks.addTask {
-                try? await Task.sleep(for: .seconds(1))
-                return nil
-            }
-            defer { tasks.cancelAll() }
-            var nodes: [NodeStatus] = []
-            for _ in addresses {
-                guard case let response?? = await tasks.next() else { break }
-                nodes += response
-            }
-            return nodes
-        }
     }
 }

@@ -7,7 +7,6 @@ import FlotillaHealth
 import FlotillaHost
 import FlotillaPlacement
 import FlotillaServer
-internal import FlotillaSharding
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -48,8 +47,7 @@ struct HostCommand: AsyncParsableCommand {
             guard let listing = health.observation.hosts else {
                 throw ClientError(.failedPrecondition, HostListing.absence)
             }
-            let progress = health.observation.members.values.joined().compactMap { $0.status?.rebuildLine }
-            try listing.overview.write(as: cluster.format, problems: health.problems, progress: progress.sorted())
+            try listing.overview.write(as: cluster.format, problems: health.problems)
         }
     }
 

@@ -17,7 +17,7 @@ extension HostOverview {
         }
     }
 
-    func write(as format: OutputFormat, problems: [HealthProblem]? = nil, progress: [String] = []) throws {
+    func write(as format: OutputFormat, problems: [HealthProblem]? = nil) throws {
         guard format != .json else { return try writeJSON(Report(overview: self, problems: problems)) }
         let rows = hosts.map { host in
             let engines = Set(host.replicas.compactMap(\.engine)).sorted().joined(separator: ",")
@@ -28,7 +28,7 @@ extension HostOverview {
         }
         // The activities include the waits.
         let others = (problems ?? []).filter { $0.kind != .placementWaiting }.map(\.text).joined()
-        let lines = (activities.isEmpty ? ["placement is complete"] : activities.map(\.line)) + progress
+        let lines = activities.isEmpty ? ["placement is complete"] : activities.map(\.line)
         let text =
             tableText(["HOST", "ID", "ZONE", "STATUS", "ENGINE", "REPLICAS (* leader)"], rows)
             + "\n" + lines.joined(separator: "\n") + "\n" + others

@@ -19,8 +19,6 @@ struct PlacementWaiter {
     func wait(until isDone: (HostListing) -> Bool) async throws -> HostListing {
         let limit = Duration.seconds(min(max(cluster.timeout, Self.blockedSecondsMin), ArgumentLimits.waitSecondsMax))
         var (deadline, shown) = (ContinuousClock.now + limit, [String]())
-        let statuses = cluster.makeStatusClient()
-        var progressAt = ContinuousClock.now
         while .now < deadline {
             var lines: [String] = []
             do {
@@ -29,12 +27,6 @@ struct PlacementWaiter {
                     let activities = listing.overview.activities
                     if !activities.isEmpty, !activities.contains(where: \.waiting) { deadline = .now + limit }
                     lines = activities.map(\.line)
-                    if .now >= progressAt {
-                        let joining = listing.overview.hosts.flatMap(\.replicas).filter { $0.state == .joining }
-                        lines += await statuses.promptStatuses(of: joining.map(\.address)).compactMap(\.rebuildLine)
-                            .sorted()
-                        progressAt = .now + .seconds(1)
-                    }
                 }
             } catch {
                 guard error.code == .unavailable else { throw error }

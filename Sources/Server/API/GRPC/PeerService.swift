@@ -90,9 +90,11 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         } else if request.toIncarnation.array != node.incarnation.bytes {
             response.reason = "the snapshot is for an earlier incarnation of this node; its disk was lost"
         } else {
-            let reason = try await node.fetchSnapshot(
-                from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
-            (response.accepted, response.reason) = (reason == nil, reason ?? "")
+            do {
+                let reason = try await node.fetchSnapshot(
+                    from: request.fromAddress, cluster: request.clusterID.array, term: request.term)
+                (response.accepted, response.reason) = (reason == nil, reason ?? "")
+            } catch let error as TransferError { throw KvError(.unavailable, error.description) }
         }
         return response
     }

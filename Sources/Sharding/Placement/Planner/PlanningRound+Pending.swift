@@ -145,8 +145,13 @@ extension PlanningRound {
             wait(group.name, "\(text): its disk has too little space; free some, or add a host")
             return true
         }
-        let total = view.leader.storageBytes >> 20
-        let progress = total > 0 ? ", \(min(status.storageBytes >> 20, total)) of about \(total) MiB" : ""
+        var progress = ""
+        if let copy = status.rebuild, copy.bytesPerSecond > 0 {
+            let seconds = (copy.totalBytes - copy.copiedBytes) / copy.bytesPerSecond + 1
+            let rate = (Double(copy.bytesPerSecond) * 10 / 1_048_576).rounded() / 10
+            progress =
+                ", \(copy.copiedBytes >> 20) of about \(copy.totalBytes >> 20) MiB, \(rate) MiB/s, \(seconds) s left"
+        }
         note(group.name, "\(text): catching up\(progress)")
         return true
     }
