@@ -36,6 +36,7 @@ private final class MinimalEngine: StorageEngine {
                 },
             ]
             #expect(errors.allSatisfy { $0?.description.contains("other, which this program lacks") == true })
+            #expect(errors.allSatisfy { $0?.description.contains("damaged: replace it") == true })
             #expect(directoryEntries(path) == ["FLOTILLA"])
         }
     }

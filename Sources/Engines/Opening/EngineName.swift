@@ -50,7 +50,8 @@ public struct EngineName: RawRepresentable, Hashable, Sendable, Codable, CustomS
     package func requireDescriptor(for path: String) throws(EngineError) -> EngineDescriptor {
         if let descriptor { return descriptor }
         throw .mismatch(
-            "\(path) uses the engine \(self), which this program lacks; use a program that was built with \(self)")
+            "\(path) uses the engine \(self), which this program lacks; use a program that was built with \(self); "
+                + "if no engine has that name, the directory is damaged: replace it, or restore a backup")
     }
 
     /// Opens the engine in an existing directory. Throws `mismatch` if this program lacks the engine.
