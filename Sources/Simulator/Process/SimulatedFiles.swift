@@ -33,8 +33,9 @@ final class SimulatedFiles: TransferFiles, TransferDirectories, @unchecked Senda
         return batch
     }
 
-    func importer(for family: FamilyID, format: String) -> any BatchImporter {
-        ChunkImporter(FaultyLoader(node, scheduler, family))
+    func importer(for family: FamilyID, format: String) throws(EngineError) -> any BatchImporter {
+        guard format == ChunkFormat.portable else { return try node.engine.importer(for: family, format: format) }
+        return ChunkImporter(FaultyLoader(node, scheduler, family))
     }
 }
 
