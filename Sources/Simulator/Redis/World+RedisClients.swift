@@ -282,6 +282,13 @@ extension World {
     mutating func stopRedisClients() throws {
         for connection in redis.connections where connection.host.isAlive && connection.state != .closed {
             if let id = connection.outstanding.lazy.compactMap({ $0 }).first, !redis.history.mustWait(id) {
+                // A forwarder retries until it knows an executed pop's outcome, and a saturated log refuses the retries.
+                if knobs.isSlow, !isEnding, redis.history.isExecuted(id) {
+                    if !exchange(&awaitsReply, with: true) {
+                        queue.schedule(.redis { try $0.stopRedisClients() }, at: now + options.healingTime)
+                    }
+                    continue
+                }
                 try violate("\(redis.history.describe(id)) has no reply long after the faults")
             }
             try close(connection, onlyInput: true)

@@ -150,6 +150,8 @@ public struct World {
     var isHealed = false
     /// The operator has seen the newest version active on the controller.
     var isFinalized: Bool = false
+    /// A slow run needs its second healing period for a Redis reply.
+    var awaitsReply: Bool = false
     /// What a pause has put off comes when that was to end, also if all has healed before.
     var wakesAt: UInt64 = 0
     /// What has gone wrong, and what operators have done, so far.
@@ -261,7 +263,8 @@ public struct World {
             report.events += 1
             if case .end = event {
                 // At that pace a follower gains nothing on its leader before the clients have stopped.
-                guard knobs.isSlow, now == options.faultyTime + options.healingTime, isAnybodyBehind else { break }
+                guard knobs.isSlow, now == options.faultyTime + options.healingTime, awaitsReply || isAnybodyBehind
+                else { break }
                 queue.schedule(.end, at: now + options.healingTime)
                 continue
             }
