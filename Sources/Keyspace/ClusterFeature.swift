@@ -49,6 +49,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case longKeys
     /// Larger transactions, and removals that are charged only for the memory that they keep.
     case bulkCommands
+    /// A shard clock that started while the voters' clocks disagreed restarts once they agree.
+    case shardClockRestarts
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -59,6 +61,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .groupScans, .movePriority, .managedHosts, .watch, .longKeys, .bulkCommands: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
+        case .shardClockRestarts: .v5
         }
     }
 
@@ -92,6 +95,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .keyspaceNotifications: NotificationFlags.settingName
         case .longKeys: "a key of more than \(Limits.shortKeyBytesMax) bytes"
         case .bulkCommands: "a transaction of more than \(Limits.smallTransactionStepsMax) steps or keys"
+        case .shardClockRestarts: "restarting a shard's clock"
         }
     }
 }

@@ -137,7 +137,7 @@ public final class GroupNode: Sendable {
                     node: node, controllers: controller, target: target, arrivals: arrivals, note: adopt)
                 await withDiscardingTaskGroup { tasks in
                     tasks.addTask { await VersionActivator(node: node).follow(controllers) }
-                    tasks.addTask { await node.trimPaddedExpiries() }
+                    tasks.addTask { await node.correctExpiries() }
                     tasks.addTask { await node.completeKeySamples() }
                     tasks.addTask { await node.maintainFence() }
                     tasks.addTask { await ConsistencyMonitor(comparer: source.comparer).run() }

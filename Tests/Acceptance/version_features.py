@@ -16,6 +16,7 @@ VERSION_4_PROTECTIONS = [
     "scripts that commit while many keys expire",
     "exact admission of writes on a nearly full disk",
 ]
+VERSION_5_PROTECTIONS = ["timely expiry in shards that migrated while clocks disagreed"]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"
 
@@ -74,7 +75,8 @@ def require_version_3_features(cluster):
     code, _, error = cluster.cli("kv", "delete", "k" * 481)
     require(("480 bytes" in error) == (status["activeVersion"] == 3), f"a long key: exit {code}, {error}")
     inactive = status["inactiveProtections"]
-    require(inactive == (VERSION_4_PROTECTIONS if status["activeVersion"] == 3 else []), f"inactive: {inactive}")
+    expected = {3: VERSION_4_PROTECTIONS + VERSION_5_PROTECTIONS, 4: VERSION_5_PROTECTIONS, 5: []}
+    require(inactive == expected[status["activeVersion"]], f"inactive: {inactive}")
 
 
 def require_version_4_features(host):

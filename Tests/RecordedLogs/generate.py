@@ -146,6 +146,9 @@ def group_log(version):
             [(14, 0, 11), (3, 0, 12, 8), (15, 0, 13), (18, 0, "{t}a")],
             [(3, 0, 14, 8), (5, 0, 14), (16, 0, 20), (19, 0, 20, activation(START + 16_000), 5000)],
         ]
+    if version >= 5:
+        # The shard's clock starts with wide bounds, and restarts at the first narrow ones.
+        phases[-1].insert(-1, (22, 0, START + 60_000, bytes(8), 0, *phases[-1][-1]))
     for phase in phases:
         log.extend(phase)
         write()

@@ -94,6 +94,29 @@ import Testing
         #expect(try group.reader.time(of: 0) == start + 1_000)
     }
 
+    /// Version 4 is frozen, so a slow clock still stops its shard clock.
+    @Test(arguments: [ClusterVersion.v4, .v5], [(300_000, 0, 0), (0, 300_000, 20_000), (300_000, 300_000, 0)])
+    func shardClockResumesWhenClocksAgree(version: ClusterVersion, error: (slow: Int, fast: Int, source: Int)) throws {
+        let group = try Group.finalized(isOwner: false)
+        try group.run(.activateVersion(VersionActivation(version, prepared: activationOfVersion3.prepared)))
+        let (slow, fast, arrival) = (UInt64(error.slow), UInt64(error.fast), start + UInt64(error.source))
+        try propose(group.arrival(epoch: 2, sourceTime: arrival), to: group, at: 0, slow: slow, fast: fast, lead: slow)
+        try propose(.passTime, to: group, at: 500, slow: slow, fast: fast, lead: slow)
+        #expect(try group.reader.time(of: 0) == arrival)
+        let write = command("{k}", .set(value: [1], .until(start + 25_000)))
+        try propose(write, to: group, at: 500, slow: slow, fast: fast, lead: slow)
+        try group.restart()
+        var restarts = 0
+        for now in [1_000, 21_000, 24_999] as [Milliseconds] {
+            let time = start + now
+            let agreed = GroupTime(stamp: time, earliest: time, latest: time, process: 1, monotonic: now)
+            if try group.reader.canCorrectExpiries(at: agreed) { restarts += 1 }
+            #expect(try exists(in: group, at: now))
+        }
+        #expect(restarts == (version == .v5 ? 1 : 0))
+        #expect(try exists(in: group, at: 25_000) == (version == .v4 && slow > 0))
+    }
+
     @Test func targetThatWasAheadDoesNotPushAShardAhead() throws {
         let group = try Group.finalized(isOwner: false)
         try propose(group.arrival(epoch: 2, sourceTime: start), to: group, at: 0, lead: 20_000)

@@ -9,6 +9,7 @@ extension GroupMachine {
             rows: Self.keysEndedAtOnce, bytes: version.supports(.requestBudgets) ? RowBudget.garbage.bytes : .max)
         var (garbage, history) = (RowBudget.garbage, RowBudget.garbage)
         let served = shards.keys.filter { shards[$0]?.state == .serving }.sorted()
+        restartShardClocks(in: context)
         try trimPadding(in: served, at: index, &context)
         try backfillSample(in: served, at: index, &context)
         // The first shard rotates, so that none takes the whole budget every time.
@@ -20,6 +21,16 @@ extension GroupMachine {
             try removeGarbage(shard, within: &garbage, at: index, &context)
             try countRanks(shard, within: &garbage, at: index, &context)
             try maintainHistory(of: shard, within: &history, at: index, &context)
+        }
+    }
+
+    /// Replaces the wide bounds of shard clocks, if the entry's bounds are narrow.
+    private mutating func restartShardClocks(in context: ApplyContext) {
+        guard version.supports(.shardClockRestarts), let bounds = timeBounds, bounds.isNarrow else { return }
+        let logTime = groupTime(in: context)
+        for (shard, var record) in shards where record.needsClockRestart(atLogTime: logTime, bounds) {
+            record.startClock(at: record.time(atLogTime: logTime), logTime: logTime, bounds)
+            setRecord(shard, record)
         }
     }
 }

@@ -21,10 +21,12 @@ extension GroupReader {
         return expiry - min(expiry, max(logged, try self.time(of: shard, at: time)))
     }
 
-    /// Whether a `passTime` entry would shorten padded expiries.
-    package func canTrimPadding(at time: GroupTime?) throws(EngineError) -> Bool {
-        guard TimeBounds(time)?.isNarrow == true else { return false }
-        return try stateRow(PaddedExpiry.flagKey) != nil
+    /// Whether a `passTime` entry would shorten padded expiries, or restart a shard clock.
+    package func canCorrectExpiries(at time: GroupTime?) throws(EngineError) -> Bool {
+        guard let time, let bounds = TimeBounds(time), bounds.isNarrow else { return false }
+        if try stateRow(PaddedExpiry.flagKey) != nil { return true }
+        guard try ClusterVersion(of: layout, in: view).supports(.shardClockRestarts) else { return false }
+        return try records().values.contains { $0.needsClockRestart(atLogTime: time.stamp, bounds) }
     }
 }
 

@@ -19,6 +19,9 @@ struct ShardClock: Sendable, Equatable {
         (self.start, arrival, earliest, latest) = (start, logTime, bounds.earliest, bounds.latest)
     }
 
+    /// It can stand still for as long as its bounds are apart.
+    var hasWideBounds: Bool { latest > earliest.addingClamped(TimeBounds.narrowWidthMax) }
+
     func time(atLogTime logTime: Milliseconds) -> Milliseconds {
         // Log time that is ahead of true time runs at half speed.
         let elapsed: Milliseconds = logTime - min(logTime, arrival)
@@ -42,6 +45,11 @@ extension ShardRecord {
     /// The time by which the shard's keys and sessions expire.
     package func time(atLogTime logTime: Milliseconds) -> Milliseconds {
         clock?.time(atLogTime: logTime) ?? logTime.addingClamped(timeShift)
+    }
+
+    /// A clock that is ahead waits for true time, because absolute expiries were not converted under its wide bounds.
+    func needsClockRestart(atLogTime logTime: Milliseconds, _ bounds: TimeBounds) -> Bool {
+        state == .serving && clock?.hasWideBounds == true && time(atLogTime: logTime) <= bounds.earliest
     }
 
     /// Replaces version 2's permanent offset by a clock that converges.

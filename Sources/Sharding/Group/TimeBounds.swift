@@ -8,7 +8,7 @@ package import RaftLog
 package struct TimeBounds: Sendable, Equatable {
     static let tag: UInt8 = 22
     /// Wider bounds mean that the reachable clocks disagree.
-    private static let narrowWidthMax: Milliseconds = 500
+    static let narrowWidthMax: Milliseconds = 500
 
     var earliest: Milliseconds
     var latest: Milliseconds

@@ -64,7 +64,7 @@ extension World {
         guard let time = shell.driver.time(now: now) else { return }
         let view: any ReadSnapshot = try nodes[node].disk.observed()
         defer { view.close() }
-        guard try GroupReader(shell.layout, in: view).canTrimPadding(at: time) else { return }
+        guard try GroupReader(shell.layout, in: view).canCorrectExpiries(at: time) else { return }
         propose(GroupCommand.passTime.encoded, on: node) { _, _ in }
     }
 

@@ -36,6 +36,7 @@ struct UpgradeOutput: Encodable {
         .requestBudgets: "work limits for expiry and repeated scans",
         .scriptTimes: "scripts that commit while many keys expire",
         .writeAllowances: "exact admission of writes on a nearly full disk",
+        .shardClockRestarts: "timely expiry in shards that migrated while clocks disagreed",
     ]
 
     var state: State
