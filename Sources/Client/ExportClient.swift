@@ -34,6 +34,7 @@ public struct GroupCopy: Sendable {
 public final class ExportClient: Sendable {
     /// Making the export of a large group takes its time.
     private static let openTimeout: Duration = .seconds(600)
+    private static let scannedBytesPerSecondMin: UInt64 = 4 << 20
     /// A node that sends nothing for so long counts as gone.
     private let idleMax: Duration
     private let connections: ConnectionPool
@@ -120,11 +121,12 @@ public final class ExportClient: Sendable {
     /// Waits for the manifests, which the node's group has confirmed.
     package func finish(_ copy: GroupCopy) async throws(ClientError) -> GroupCopy {
         guard let endpoint = Address(toCall: copy.address) else { throw Self.noAddress(copy.address) }
+        let timeout = Self.openTimeout + .seconds((copy.outline?.estimatedBytes ?? 0) / Self.scannedBytesPerSecondMin)
         var request = Flotilla_V1_FinishExportRequest()
         (request.gid, request.id) = (copy.gid.rawValue, copy.id)
         do {
             let export = try await liveness.whileAlive(endpoint) { [self, request] in
-                try await peer(copy.address).finishExport(request, options: .flotilla(timeout: Self.openTimeout))
+                try await peer(copy.address).finishExport(request, options: .flotilla(timeout: timeout))
             }
             var copy = copy
             (copy.manifests, copy.outline) = (export.manifests.map { Array($0) }, nil)

@@ -67,6 +67,24 @@ import Testing
         try await eventually { first.exports.count + second.exports.count == 0 }
     }
 
+    @Test(arguments: [1, 100] as [UInt64]) func confirmationTimeoutGrowsWithTheExport(gibibytes: UInt64) async throws {
+        let (sender, receiver) = (try TestNode(rows: [5]), try TestNode())
+        sender.estimatedBytes = gibibytes << 30
+        sender.willFinish = { [clock = receiver.clock] in
+            clock.advance(1_800_000)
+            // Each new sleep shows that the receiver has checked its timeout, and waits on.
+            for _ in 0..<3 {
+                clock.sleeps.withLock { $0 = [] }
+                try await eventually {
+                    clock.advance(500)
+                    return clock.sleeps.withLock { $0.contains(.milliseconds(500)) }
+                }
+            }
+        }
+        let result: Void? = try? await receiver.fetch(from: sender)
+        #expect((result != nil) == (gibibytes == 100))
+    }
+
     @Test func manySmallRowsDoNotDistortTheProgress() async throws {
         let (sender, receiver) = (try TestNode(rows: [100, 0], valueBytes: 32 << 10), try TestNode())
         var small = WriteBatch()

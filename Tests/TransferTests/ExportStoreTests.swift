@@ -34,6 +34,19 @@ import Testing
         try await eventually { directoryEntries("\(node.address)/staging") == [] }
     }
 
+    @Test(arguments: ["serving", "frozen", "snapshot"], [false, true])
+    func onlyAServingShardPausesOnASaturatedSender(subject: String, isSaturated: Bool) async throws {
+        let node = try TestNode(rows: [200], isSaturated: isSaturated)
+        defer { node.exports.removeAll() }
+        let ticket = try await open(node, epoch: subject == "snapshot" ? nil : 1, isWhole: subject == "frozen")
+        for step in [600, 476] as [UInt64] {
+            node.clock.advance(step)
+            _ = try await node.batch(ticket, BatchID(family: 0, number: 0))
+        }
+        let hasPaused = node.clock.sleeps.withLock { $0.contains(.milliseconds(1_200 - node.clock.now)) }
+        #expect(hasPaused == (isSaturated && subject == "serving"))
+    }
+
     @Test func unsuitableExportsAreNotShared() async throws {
         let node = try TestNode(rows: [200])
         defer { node.exports.removeAll() }
@@ -52,6 +65,17 @@ import Testing
         for formats in [node.engine.batchFormats, [ChunkFormat.portable]] {
             #expect(try await node.finish(open(node, formats: formats)).manifests.map(\.format) == [formats[0]])
         }
+    }
+
+    @Test func backupsDoNotUseTheLimitOfSnapshots() async throws {
+        let node = try TestNode(rows: [200])
+        defer { node.exports.removeAll() }
+        for isBackup in [true, false] {
+            node.isBackup = isBackup
+            for _ in 1...8 { _ = try await open(node, epoch: nil) }
+            await #expect(throws: KvError.self) { try await open(node, epoch: nil) }
+        }
+        #expect(node.exports.count == 16)
     }
 
     @Test func eachKindHasALimitAndIdleTicketsExpire() async throws {

@@ -11,6 +11,7 @@ import Synchronization
 /// Time passes only through `advance`, except that retry delays end at once.
 final class ManualRuntime: Runtime {
     private let time = Atomic<Milliseconds>(1)
+    let sleeps = Mutex<Set<Duration>>([])
 
     var now: Milliseconds { time.load(ordering: .relaxed) }
     var wallTime: Milliseconds { now }
@@ -21,6 +22,7 @@ final class ManualRuntime: Runtime {
     func failpoint(_ name: String) async {}
 
     func sleep(for duration: Duration) async throws {
+        sleeps.withLock { _ = $0.insert(duration) }
         let end = duration <= .milliseconds(250) ? 0 : now + UInt64(duration / .milliseconds(1))
         repeat { try await Task.sleep(for: .milliseconds(2)) } while now < end
     }
@@ -85,6 +87,8 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     var contents: [FamilyID] = []
     /// As release 0.3.0, it responds only with the manifests.
     var isOld = false
+    var isBackup = false
+    var willFinish: () async throws -> Void = {}
     var estimatedBytes: UInt64?
     /// Replaces the comparison with other replicas.
     var confirm: @Sendable (TestNode, ExportTicket) async throws -> ExportOffer = { try await $0.export($1) }
@@ -92,13 +96,17 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
     var intercept: (BatchID, _ offset: UInt64, inout [UInt8]) async throws -> Bool = { _, _, _ in true }
 
     /// - Parameter rows: of each family.
-    init(_ name: EngineName = .memory, rows: [Int] = [], valueBytes: Int = 100) throws {
+    init(_ name: EngineName = .memory, rows: [Int] = [], valueBytes: Int = 100, isSaturated: Bool = false) throws {
         try makeDirectories("\(address)/engine")
         let engine = name == .memory ? MemoryEngine() : try name.open("\(address)/engine")
         disk = TestDisk(engine, "\(address)/staging")
         families = try FamilyTable(engine: engine)
         layout = try families.layout(of: 1)
-        pacer = TransferPacer(limit: nil, clock) { (DurationHistogram(), DurationHistogram(), [], false) }
+        pacer = TransferPacer(limit: nil, clock) { [clock] in
+            var requests = DurationHistogram()
+            if isSaturated { requests.record(1_000, times: Int(clock.now)) }
+            return (requests, DurationHistogram(), [], isSaturated)
+        }
         (exports, transferSpace) = (ExportStore(clock, pacer), TransferSpace(disk, clock))
         integrity = try ReplicaIntegrity(engine, layout, alarms: NodeAlarms(log: log))
         (settings.batchBytes, settings.windowBytes) = (20 * valueBytes, 60 * valueBytes)
@@ -137,7 +145,7 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
         let header = SnapshotHeader(
             applied: AppliedState(position: LogPosition(index: index, term: 1), logTime: 0),
             membership: Membership(members: []), stateRows: [], families: contents.indices.map { "shard/\($0)" })
-        return try await exports.export(for: ticket, of: subject, on: self) { [self] in
+        return try await exports.export(for: ticket, of: subject, isBackup: isBackup, on: self) { [self] in
             ExportSource(snapshot: try engine.snapshot(), families: contents, header: header.encoded)
         }
     }
@@ -167,7 +175,11 @@ final class TestNode: TransferNode, ExportConnection, @unchecked Sendable {
         if !isComplete { throw TransferError("the connection broke") }
     }
 
-    func finish(_ export: UInt64) async throws -> ExportOffer { try await exports.finish(export) }
+    func finish(_ export: UInt64) async throws -> ExportOffer {
+        try await willFinish()
+        return try await exports.finish(export)
+    }
+
     func close(_ export: UInt64) async { exports.close(export) }
 
     var id: ReplicaID { ReplicaID(1) }

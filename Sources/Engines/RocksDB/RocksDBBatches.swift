@@ -4,6 +4,8 @@
         private static let header: [UInt8] = "FST1".utf8 + [UInt8](repeating: 0, count: PortableChunk.headerBytes - 4)
         /// The first tables are small, because the receiver can read only whole tables back.
         private static let tableBytes: ClosedRange<Int> = (16 << 20)...(64 << 20)
+        /// Larger than a portable chunk, because the receiver syncs every batch.
+        private static let batchBytes: Int = 2 << 20
 
         private let writer: RocksDBTableWriter
         @exclusivity(unchecked) private var pending: [UInt8] = []
@@ -14,7 +16,7 @@
 
         init(options: OpaquePointer) { writer = RocksDBTableWriter(options) }
 
-        var hasFullBatch: Bool { pending.count >= (isInTable ? ExportBatch.targetBytes * 3 / 4 : 1) }
+        var hasFullBatch: Bool { pending.count >= (isInTable ? Self.batchBytes * 7 / 8 : 1) }
 
         func add(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) throws(EngineError) {
             if !isInTable { try writer.beginTable { [unowned self] in pending += $0 } }
@@ -34,7 +36,7 @@
         func takeBatch(isAtEnd: Bool) throws(EngineError) -> [UInt8]? {
             if isAtEnd, isInTable { try finishTable() }
             guard !pending.isEmpty else { return nil }
-            let count = min(pending.count, ExportBatch.targetBytes)
+            let count = min(pending.count, Self.batchBytes)
             var batch = Self.header
             batch.reserveCapacity(batch.count + count + 1)
             batch += pending[..<count]

@@ -51,12 +51,11 @@ extension TransferNode {
         }
         try requireApplying()
         return try await verifier.verifiedExport(for: member) { [self] checkpoint in
-            try await exports.export(for: ticket, on: self) { [self] in
+            try await exports.export(for: ticket, isBackup: member == nil, on: self) { [self] in
                 let snapshot = try checkpoint ?? engine.snapshot()
                 try checkReceiver()
                 let (header, families) = try runningReplica().beginExport(for: member, of: snapshot)
-                return ExportSource(
-                    snapshot: snapshot, families: families, header: header.encodedAsVersion2, isBackup: member == nil)
+                return ExportSource(snapshot: snapshot, families: families, header: header.encodedAsVersion2)
             }
         }
     }

@@ -79,6 +79,12 @@ package final class TransferPacer: Sendable {
         } while !scan.isOver
     }
 
+    /// Call it before each batch of a serving shard.
+    func yieldToClients() async throws {
+        let delay = pace.copyDelay(atWallTime: runtime.wallTime)
+        if delay > 0 { try await runtime.sleep(delay) }
+    }
+
     /// So many bytes have gone through. Returns when the next ones may.
     func carry(_ bytes: Int, receivers: Int = 1) async throws {
         transferredBytes.add(UInt64(bytes), ordering: .relaxed)

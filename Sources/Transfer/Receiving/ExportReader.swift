@@ -21,6 +21,7 @@ final class ExportReader: @unchecked Sendable {
     private static let readTimeout: Milliseconds = 15_000
     /// A confirmation needs a scan of the whole export.
     private static let exportTimeout: Milliseconds = 600_000
+    private static let scannedBytesPerMillisecondMin: UInt64 = 4 << 10
 
     private let address: String
     private let node: any TransferNode
@@ -52,10 +53,10 @@ final class ExportReader: @unchecked Sendable {
     /// Replaces the outline with the manifests that the sender's group has confirmed.
     func confirm() async throws {
         var attempts = 0
+        let timeout = Self.exportTimeout + offer.size.bytes / Self.scannedBytesPerMillisecondMin
         while offer.outline != nil {
             do {
-                offer = try await request(timeout: Self.exportTimeout) { [self] in try await connection.finish(offer.id)
-                }
+                offer = try await request(timeout: timeout) { [self] in try await connection.finish(offer.id) }
                 offer.outline = nil
             } catch let failure as Failure { try await pause(after: failure, &attempts) }
         }
@@ -108,7 +109,7 @@ final class ExportReader: @unchecked Sendable {
 
     private func receive(_ piece: ArraySlice<UInt8>) async throws {
         guard partial.count + piece.count <= ExportBatch.bytesMax else { throw Failure(reason: "a batch is too large") }
-        if partial.isEmpty { partial.reserveCapacity(5 * piece.count) }
+        if partial.isEmpty { partial.reserveCapacity(9 * piece.count) }
         partial += piece
         progress.setPartial(partial.count)
         activeAt.store(node.runtime.now, ordering: .relaxed)

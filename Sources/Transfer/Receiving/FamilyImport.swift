@@ -45,6 +45,7 @@ final class FamilyImport: BatchSink, @unchecked Sendable {
     private var priority: MovePriority { purpose == .rebuild ? .low : node.pacer.pace.priority }
 
     func add(_ batch: [UInt8], _ id: BatchID) async throws {
+        if purpose == .servingShard { try await node.pacer.yieldToClients() }
         try await node.runtime.offload(at: priority) { [self] in
             if importer == nil {
                 let family = try node.families.take()

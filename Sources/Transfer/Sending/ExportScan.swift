@@ -6,14 +6,13 @@ package struct ExportSource: Sendable {
     var snapshot: any ReadSnapshot
     var families: [FamilyID]
     var header: [UInt8]
-    var isBackup: Bool
     /// Runs after each batch, with its CPU time. It may block.
     var didProduce: @Sendable (Duration) throws -> Void = { _ in }
     /// Runs after the last batch, while the snapshot is open.
     var didFinish: @Sendable ([FamilyManifest]) throws -> Void = { _ in }
 
-    package init(snapshot: any ReadSnapshot, families: [FamilyID], header: [UInt8], isBackup: Bool = false) {
-        (self.snapshot, self.families, self.header, self.isBackup) = (snapshot, families, header, isBackup)
+    package init(snapshot: any ReadSnapshot, families: [FamilyID], header: [UInt8]) {
+        (self.snapshot, self.families, self.header) = (snapshot, families, header)
     }
 }
 

@@ -13,9 +13,11 @@ package struct ExportTicket: Sendable {
 ///
 ///     open ─> read … ─> finish ─> close, or expire
 package final class ExportStore: Sendable {
-    /// Each kind has its own limit, so that migrations delay no snapshot, and a slow member no migration.
+    /// Each kind has its own limit, so that migrations and backups delay no snapshot, and a slow member no migration.
     enum Kind: Sendable {
-        case snapshot, firstCopy, lateCopy, copyToKeep, kept
+        case snapshot, backup, firstCopy, lateCopy, copyToKeep, kept
+
+        var isMigration: Bool { self != .snapshot && self != .backup }
     }
 
     /// Receivers of the same shard share an export.
@@ -46,6 +48,7 @@ package final class ExportStore: Sendable {
         var confirmation: Result<ExportOffer, any Error>?
         /// The verifier has started over. Reads fail until the receiver has seen the new export's header.
         var isSuperseded: Bool = false
+        var copiesServingShard: Bool = false
         var runningRequests: Int = 0
     }
 
@@ -55,7 +58,8 @@ package final class ExportStore: Sendable {
         var isExpiring: Bool = false
     }
 
-    package static let exportsMax: Int = 72
+    package static let exportsMax: Int = migrationsMax + 2 * exportsPerKindMax
+    private static let migrationsMax: Int = 64
     private static let exportsPerKindMax: Int = 8
     private static let ticketsMax: Int = 1_024
     static let idleTimeout: Milliseconds = 60_000
@@ -132,6 +136,7 @@ package final class ExportStore: Sendable {
             guard let receiver = state.withLock({ $0.receivers[id] }), !receiver.isSuperseded,
                 let export = receiver.export
             else { throw ExportStream.missing }
+            if receiver.copiesServingShard { try await pacer.yieldToClients() }
             var rest = try await export.batch(batch, for: id).dropFirst(Int(clamping: offset))
             if length > 0 { rest = rest.prefix(Int(clamping: length)) }
             while case let piece = rest.prefix(Self.pieceBytes), !piece.isEmpty {
@@ -190,10 +195,12 @@ package final class ExportStore: Sendable {
     ///
     /// - Parameter source: may block. Unless this method throws, the export closes the source's snapshot.
     package func export(
-        for ticket: ExportTicket, of subject: Subject? = nil, on node: any TransferNode,
+        for ticket: ExportTicket, of subject: Subject? = nil, isBackup: Bool = false, on node: any TransferNode,
         _ source: @escaping @Sendable () throws -> ExportSource
     ) async throws -> ExportOffer {
-        let kind: Kind = subject.map { $0.isWhole ? .copyToKeep : $0.isFrozen ? .lateCopy : .firstCopy } ?? .snapshot
+        let kind: Kind =
+            subject.map { $0.isWhole ? .copyToKeep : $0.isFrozen ? .lateCopy : .firstCopy }
+            ?? (isBackup ? .backup : .snapshot)
         if let subject, subject.isWhole, subject.isFrozen {
             // The source is about to delete the shard, so an earlier copy could not catch up.
             change(removing: { $0.subject?.shard == subject.shard && $0.subject?.isFrozen == false }, { _ in })
@@ -206,17 +213,17 @@ package final class ExportStore: Sendable {
             }
             var entry = Self.share(subject, with: ticket, state.entries)
             if entry == nil, !Self.isFull(kind, state.entries) {
-                // Beyond the memory of four exports, each one gets an eighth.
+                // Beyond the memory of four exports, each one gets a third, which still exceeds a batch.
                 var bytes = node.settings.windowBytes
-                if state.entries.reduce(0, { $0 + $1.export.memoryBytes }) >= 4 * bytes { bytes /= 8 }
+                if state.entries.reduce(0, { $0 + $1.export.memoryBytes }) >= 4 * bytes { bytes /= 3 }
                 let window = BatchWindow(bytesMax: bytes, receivers: ticket.terms.receivers, now: runtime.now)
-                let export = ExportStream(window, isMigration: subject != nil, on: node)
+                let export = ExportStream(window, kind: kind, on: node)
                 _ = export.join(ticket)
                 let result = runtime.spawn { try await export.run(source) }
                 state.entries.append(Entry(export: export, result: result, subject: subject, kind: kind))
                 entry = state.entries.last
             }
-            receiver.export = entry?.export
+            (receiver.export, receiver.copiesServingShard) = (entry?.export, kind == .firstCopy)
             state.receivers[ticket.id] = receiver
             return entry
         }
@@ -236,9 +243,9 @@ package final class ExportStore: Sendable {
     }
 
     private static func isFull(_ kind: Kind, _ entries: [Entry]) -> Bool {
-        let migrations = entries.count { $0.kind != .kept && $0.kind != .snapshot }
+        let migrations = entries.count { $0.kind != .kept && $0.kind.isMigration }
         return entries.count { $0.kind == kind } >= exportsPerKindMax
-            || (kind != .snapshot && migrations >= exportsMax - exportsPerKindMax)
+            || (kind.isMigration && migrations >= migrationsMax)
     }
 
     /// Kept exports take at most a quarter of the free space.

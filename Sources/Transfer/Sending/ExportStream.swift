@@ -36,18 +36,18 @@ final class ExportStream: Sendable {
     }
 
     private let node: any TransferNode
-    private let isMigration: Bool
+    private let kind: ExportStore.Kind
     private let state: Monitor<State>
     private let scan: Mutex<ExportScan?> = Mutex(nil)
 
-    init(_ window: BatchWindow, isMigration: Bool, on node: any TransferNode) {
-        (self.node, self.isMigration) = (node, isMigration)
+    init(_ window: BatchWindow, kind: ExportStore.Kind, on node: any TransferNode) {
+        (self.node, self.kind) = (node, kind)
         state = Monitor(State(window: window, formats: node.engine.batchFormats))
     }
 
     /// A complete portable export, which takes over a directory with its batches.
     convenience init(_ offer: ExportOffer, in directory: String, on node: any TransferNode) {
-        self.init(BatchWindow(bytesMax: 0, receivers: 0, now: 0), isMigration: true, on: node)
+        self.init(BatchWindow(bytesMax: 0, receivers: 0, now: 0), kind: .kept, on: node)
         state.withLock {
             ($0.offer, $0.counts, $0.directory) = (offer, offer.manifests.map(\.files.count), directory)
             $0.formats = [ChunkFormat.portable]
@@ -57,7 +57,7 @@ final class ExportStream: Sendable {
     var allowance: StreamAllowance? { state.withLock { $0.failure == nil ? $0.allowance : nil } }
     var receiverCount: Int { state.withLock { $0.window.receiverCount } }
     var memoryBytes: Int { state.withLock { $0.window.bytesMax } }
-    private var priority: MovePriority { isMigration ? node.pacer.pace.priority : .low }
+    private var priority: MovePriority { kind.isMigration ? node.pacer.pace.priority : .low }
 
     var diskWouldFill: KvError {
         KvError(
@@ -168,13 +168,13 @@ final class ExportStream: Sendable {
     {
         while true {
             if let failure = state.withLock({ $0.failure }) { throw failure }
-            if state.withLock({ $0.window.isFull }) { try checkSpace(for: bytes, isBackup: source.isBackup) }
+            if state.withLock({ $0.window.isFull }) { try checkSpace(for: bytes) }
             switch state.withLock({ $0.window.next(now: node.runtime.now) }) {
             case .wait: return nil
             case .spill(let id, let batch):
                 do { if allowance == nil { try spill(id, batch, of: bytes) } } catch let error as EngineError
                     where error.isForWantOfRoom
-                { try pin(isBackup: source.isBackup) }
+                { try pin() }
                 state.withLock { $0.window.didSpill() }
             case .produce:
                 let start = SliceRest.threadTime
@@ -215,14 +215,14 @@ final class ExportStream: Sendable {
     // MARK: - Disk space
 
     /// An export that exceeds its memory reserves space for files, or is pinned.
-    private func checkSpace(for bytes: UInt64, isBackup: Bool) throws {
+    private func checkSpace(for bytes: UInt64) throws {
         let space = node.transferSpace
         if let allowance {
             if space.mustEndStream(allowance) { throw diskWouldFill }
         } else if space.hasSpaceForExport, let reservation = state.withLock(\.reservation) ?? space.reserve(bytes) {
             state.withLock { $0.reservation = reservation }
         } else {
-            try pin(isBackup: isBackup)
+            try pin()
         }
     }
 
@@ -234,12 +234,12 @@ final class ExportStream: Sendable {
         state.withLock(\.reservation)?.used(UInt64(batch.count))
     }
 
-    private func pin(isBackup: Bool) throws {
+    private func pin() throws {
         guard state.withLock(\.formats) == [ChunkFormat.portable] else { throw diskWouldFill }
         node.log.info("exporting without files, because they do not fit on the disk")
         if let directory = state.withLock({ $0.directory.take() }) { node.files.directories.remove(directory) }
         node.exports.removeKept()
-        guard let allowance = node.transferSpace.streamAllowance(isBackup: isBackup) else { throw diskWouldFill }
+        guard let allowance = node.transferSpace.streamAllowance(isBackup: kind == .backup) else { throw diskWouldFill }
         state.withLock { ($0.allowance, $0.reservation) = (allowance, nil) }
     }
 }

@@ -26,6 +26,8 @@ public struct TransferPace: Sendable {
     private static let waitMax: Milliseconds = 1_000
     /// A transfer that an fsync or the scheduler has delayed may make up for so many milliseconds.
     private static let creditMax: Double = 20
+    /// On a saturated machine, copies pause at the end of each period. The pause outlasts the batches in flight.
+    private static let dutyCycle: (period: Milliseconds, pause: Milliseconds) = (600, 300)
 
     /// One kind of thing that others wait for.
     private struct Measure: Sendable {
@@ -110,6 +112,15 @@ public struct TransferPace: Sendable {
 
     /// Exports and scans rest between their slices.
     public var yields: Bool { isShared && !servesOnlyLeaving }
+
+    /// How long the copy of a serving shard waits before its next batch.
+    ///
+    /// It follows the wall clock, so that a sender and its receivers pause together instead of in turn.
+    package func copyDelay(atWallTime time: Milliseconds) -> Milliseconds {
+        guard priority != .high, isCrowded, yields else { return 0 }
+        let remaining = Self.dutyCycle.period - time % Self.dutyCycle.period
+        return remaining <= Self.dutyCycle.pause ? remaining : 0
+    }
 
     /// A look at what the node has counted since it began: how long its clients waited, and its log for the disk.
     ///
