@@ -27,6 +27,8 @@ import Testing
         #expect(total.moves > 0 && total.blockingPops > 0 && total.finalizedUnderFaults > 0)
     }
 
+    @Test(.sweep) func trustDuringASnapshotInstallSpreadsNoDamage() { #expect(run(11_000_047).violation == nil) }
+
     @Test(.sweep) func bulkDeletesPassAndReachTheirLimits() {
         var total = run(1, scenario: "bulk-deletes")
         var missing: [RedisCounts.Event] { Self.bulkEvents.filter { total.redis[$0] == 0 } }

@@ -45,11 +45,7 @@ package struct ReplicaComparer: Sendable {
         trustsOwnCopy: Bool = false, bytesPerSecond: Int? = nil, didScan: (Milliseconds) -> Void = { _ in }
     ) async throws -> ConsistencyPass {
         try witness.requireVersion()
-        if trustsOwnCopy {
-            // A majority's quarantine stands while another copy may exist.
-            try await witness.removeMarks(
-                node.fellows.isEmpty ? node.integrity.marks.names : [ReplicaMarks.unverifiedName])
-        }
+        if trustsOwnCopy { try await trustOwnCopy() }
         var pass = ConsistencyPass(on: node.id, trustsOwnCopy: trustsOwnCopy, rangeBytes: node.settings.checkRangeBytes)
         while let range = pass.next {
             let index: LogIndex = try await checkpoint(attempts: pass.scopes.isEmpty ? 1 : Self.checkpointAttempts)
@@ -85,6 +81,20 @@ package struct ReplicaComparer: Sendable {
             node.log.info("the other replicas confirm the snapshot at log index \(index)")
         }
         return pass
+    }
+
+    /// The operator has chosen the current copy, so the mark of a snapshot that is about to replace it must stay.
+    private func trustOwnCopy() async throws {
+        // A majority's quarantine stands while another copy may exist.
+        if node.fellows.isEmpty { return try await witness.removeMarks(node.integrity.marks.names) }
+        let index = node.integrity.marks.unverifiedAt ?? 0
+        guard try node.runningReplica().status.applied >= index else {
+            throw KvError(
+                .failedPrecondition,
+                "an unverified snapshot is replacing the copy of node \(node.id); run `flotilla group check` and choose again"
+            )
+        }
+        try await witness.removeMarks([ReplicaMarks.unverifiedName], noted: ReplicaMarks.unverifiedRow(at: index).note)
     }
 
     /// The hashes of a migrating shard, once a quorum of replicas agrees with this one.
