@@ -74,7 +74,12 @@ package struct ClusterHealth: Sendable {
                 .shardsUnserved, "no group serves shard \(names)" + (more > 0 ? " and \(more) more" : ""),
                 "a migration may be waiting for its target; see `flotilla controller moves`")
         }
-        if groups.contains(where: { $0.members.contains { $0.status?.versions?.isFinalizationPending == true } }) {
+        let isUpgrading = groups.contains { group in
+            // A new replica reports an old version until it has caught up.
+            let versions = group.members.compactMap { $0.status?.versions }
+            return versions.contains { build in versions.allSatisfy { $0.active < build.supported.upperBound } }
+        }
+        if isUpgrading {
             add(
                 .upgradeUnfinished, "the upgrade is not finalized",
                 "once every replica runs the new release, run `flotilla upgrade finalize`")

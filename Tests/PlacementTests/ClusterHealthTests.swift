@@ -45,6 +45,15 @@ extension ModelCluster {
         }
     }
 
+    @Test(arguments: [ClusterVersion.v4, .newest])
+    mutating func aRebuildIsNoUnfinishedUpgrade(active: ClusterVersion) {
+        cluster.adjust = { status, _ in
+            let own = status.id == 2 ? .v2 : active
+            status.versions = .init(build: "", supported: .v2 ... .newest, active: own, prepared: own)
+        }
+        #expect(cluster.problems() == (active == .newest ? [] : [.upgradeUnfinished]))
+    }
+
     @Test mutating func lagAndUnservedShardsNeedTwoSamples() {
         cluster.adjust = { status, _ in
             if status.id == 2 { status.lastApplied = 0 }

@@ -69,7 +69,10 @@ package final class ExportStore: Sendable {
     private static let keptMax: Int = 256
     /// With its headers, a piece fits into one HTTP/2 frame of 256 KiB. Larger pieces are copied more often.
     private static let pieceBytes: Int = 240 << 10
-    private static let busy: KvError = KvError(.busy, "too many exports are open", retryAfterMilliseconds: 500)
+    private static let busy: KvError = KvError(
+        .busy,
+        "too many exports are open; retry after a running backup or transfer has ended, or a minute after one was killed",
+        retryAfterMilliseconds: 500)
 
     private let runtime: any Runtime
     private let pacer: TransferPacer

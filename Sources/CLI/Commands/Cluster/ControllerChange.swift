@@ -39,7 +39,7 @@ extension ControllerChange {
             try StandardOutput.confirm("OK, config \(config.map.number)\(words.isEmpty ? "" : "; \(words)")")
             noteHold(config)
             let moves = config.map.moves
-            if !moves.isEmpty { note("\(moves.count) shards are migrating; `query` shows them") }
+            if !moves.isEmpty { note("migrating shards: \(moves.count); `controller moves` shows them") }
         }
         guard mayLose else { return }
         note(
