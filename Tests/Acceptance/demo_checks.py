@@ -16,7 +16,8 @@ PORT = 20000
 
 def run_demo(data: str, *flags: str) -> str:
     """The demo takes 400 adjacent ports, so it gets its own network namespace. It must leave no server there."""
-    script = 'ip link set lo up && timeout 600 "$@" && ! ss --listening --tcp --no-header | grep .'
+    script = "echo 50051-51150 >/proc/sys/net/ipv4/ip_local_reserved_ports && "
+    script += 'ip link set lo up && timeout 600 "$@" && ! ss --listening --tcp --no-header | grep .'
     done = subprocess.run(
         ["unshare", "--net", "--map-root-user", "bash", "-c", script, "bash",
          DEMO, "--yes", "--base-port", str(PORT), "--data-dir", data, *flags],

@@ -15,6 +15,8 @@ FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)
 PRELUDE = """
 set -euo pipefail
 ip link set lo up
+# Outgoing connections must not take the hosts' fixed ports, which lie in the ephemeral range.
+echo 50051-51150 >/proc/sys/net/ipv4/ip_local_reserved_ports
 PATH=$PWD/output:$PATH
 trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
 trap 'exit 143' TERM

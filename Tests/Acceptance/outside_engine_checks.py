@@ -92,7 +92,8 @@ def require_version_gate(program):
     start, other = f"{program} start --engine leveldb", "--data-dir other --listen 127.0.0.1:51051 --join 127.0.0.1:"
     run_transcript(
         f"$ tar -xf '{ROOT}/Tests/Fixtures/host-directory-1-version-4/host.tar.gz'; cp flotilla-host/HOST saved\n"
-        "$ refused() { ! timeout 60 \"$@\" 2>error && grep 'leveldb needs cluster version 5' error; }\n"
+        "$ refused() { ! timeout 60 \"$@\" 2>error && grep 'leveldb needs cluster version 5' error"
+        " || { tail -n 3 error >&2; false; }; }\n"
         f"$ refused {start} --convert; cmp flotilla-host/HOST saved\n"
         f"$ refused {program} snapshot convert --from flotilla-host/replicas/controller-0 --to copy --engine leveldb\n"
         f"$ {start} {other}51051 &\n"

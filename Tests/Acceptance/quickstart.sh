@@ -3,6 +3,7 @@
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 ip link set lo up
+echo 50051-51150 >/proc/sys/net/ipv4/ip_local_reserved_ports
 work=$(mktemp -d)
 pids=()
 cleanup() {
