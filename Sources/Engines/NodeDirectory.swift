@@ -76,6 +76,8 @@ public final class NodeDirectory: Sendable {
     private let identityBox: Mutex<DirectoryIdentity>
     /// Serializes changes of the identity file without blocking readers of `identity`.
     private let changing: Mutex<Void> = Mutex(())
+    /// Held while the reserve file is created or removed, because its size and the free space then disagree.
+    private let changingReserve: Mutex<Void> = Mutex(())
     private let lock: DirectoryLock
 
     public var identity: DirectoryIdentity { identityBox.withLock { $0 } }
@@ -275,17 +277,24 @@ public final class NodeDirectory: Sendable {
 
     public var hasReserve: Bool { fileBytes(reservePath) == Self.reserveBytes }
 
+    /// The free space including the reserve file. Creating or releasing the reserve does not change it.
+    package var freeBytesWithReserve: UInt64? {
+        changingReserve.withLock { _ in freeBytes.map { $0 + (hasReserve ? Self.reserveBytes : 0) } }
+    }
+
     /// Sets the reserve aside, if that leaves room for work. It is no loss if it can't be had.
     public func makeReserve() {
         guard !hasReserve, let free = freeBytes, free >= 3 * Self.reserveBytes else { return }
-        let descriptor = Glibc.open(reservePath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { return }
-        let isMade = posix_fallocate(descriptor, 0, off_t(Self.reserveBytes)) == 0
-        Glibc.close(descriptor)
-        if !isMade { releaseReserve() }
+        changingReserve.withLock { _ in
+            let descriptor = Glibc.open(reservePath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+            guard descriptor >= 0 else { return }
+            let isMade = posix_fallocate(descriptor, 0, off_t(Self.reserveBytes)) == 0
+            Glibc.close(descriptor)
+            if !isMade { unlink(reservePath) }
+        }
     }
 
-    public func releaseReserve() { unlink(reservePath) }
+    public func releaseReserve() { changingReserve.withLock { _ in _ = unlink(reservePath) } }
 
     private static func store(_ identity: DirectoryIdentity, _ path: String) throws(EngineError) {
         let encoder = JSONEncoder()

@@ -11,6 +11,24 @@ from harness import MIXED, Cluster, Node, free_ports, own_mounts, require, wait_
 from small_disks import SmallDisks, small_disks
 
 SLOW = "it fills a disk"
+# The kernel removes a file's name before it frees the blocks. This extends that interval over several measurements.
+SLOW_UNLINK = """
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+int unlink(const char *path) {
+    int held = strstr(path, "/RESERVE") ? open(path, O_RDONLY) : -1;
+    /* Let the cluster finish starting. */
+    if (held >= 0) usleep(900000);
+    int result = unlinkat(AT_FDCWD, path, 0);
+    if (held >= 0) {
+        usleep(900000);
+        close(held);
+    }
+    return result;
+}
+"""
 
 
 def copy_until_refused(disks):
@@ -45,12 +63,28 @@ def full_disk_of_a_follower_limits_its_leader(engine):
         copy_until_refused(disks)
 
 
+def write_until_refused_for_follower(disks):
+    """Returns the write that was refused for the last node's disk."""
+    wait_for("a leader with space", lambda: disks.cluster.leader(100) is not disks.nodes[2])
+    disks.line, put = disks.connect(), [("SET", "key", "x")]
+    wait_for("a refusal", lambda: not disks.offer(put)[0])
+    return put
+
+
+@check(["mixed"], slow=SLOW)
+def full_disk_of_a_follower_counts_while_its_reserve_is_released(engine):
+    with small_disks(engine, [4000, 4000, -4], preload=SLOW_UNLINK) as disks:
+        put = write_until_refused_for_follower(disks)
+        wait_for("the reserve's release", lambda: "RESERVE" not in os.listdir(disks.nodes[2].directory))
+        for _ in range(20):
+            require(not disks.offer(put)[0], "the leader ignored the full disk")
+            time.sleep(0.05)
+
+
 @check(["mixed"], slow=SLOW)
 def full_disk_of_a_follower_counts_after_a_missed_probe(engine):
     with small_disks(engine, [4000, 4000, -4]) as disks:
-        wait_for("a leader with space", lambda: disks.cluster.leader(100) is not disks.nodes[2])
-        disks.line, put = disks.connect(), [("SET", "key", "x")]
-        wait_for("a refusal", lambda: not disks.offer(put)[0])
+        put = write_until_refused_for_follower(disks)
         # Longer than a probe's timeout, and shorter than the election timeout.
         end = time.monotonic() + 2.5
         disks.nodes[2].signal(signal.SIGSTOP)

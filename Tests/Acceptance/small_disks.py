@@ -4,7 +4,7 @@ import contextlib
 import os
 import subprocess
 
-from harness import Cluster, own_mounts, require, wait_for
+from harness import Cluster, own_mounts, preloaded, require, wait_for
 from redis_checks import Line
 
 MIB = 1 << 20
@@ -69,8 +69,8 @@ class SmallDisks:
 
 
 @contextlib.contextmanager
-def small_disks(engine, above_floor, shards=1):
-    """`above_floor` has the usable MiB of each replica."""
+def small_disks(engine, above_floor, shards=1, preload=None):
+    """`above_floor` has the usable MiB of each replica. `preload` is C source that overrides system functions."""
     own_mounts()
     options = ["--resp-proxy", "--resp-flush"]
     with Cluster(
@@ -84,7 +84,7 @@ def small_disks(engine, above_floor, shards=1):
                 os.mkdir(node.directory)
                 size = f"size={FLOOR[node.engine] + 16 + usable}m"
                 subprocess.run(["mount", "-t", "tmpfs", "-o", size, "tmpfs", node.directory], check=True)
-            yield SmallDisks(cluster.up())
+            yield SmallDisks(cluster.up(preload and preloaded(cluster.path, preload)))
         finally:
             for node in cluster.group(100):
                 node.kill()

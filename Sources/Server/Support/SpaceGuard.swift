@@ -96,10 +96,7 @@ package final class SpaceGuard: DiskMeter {
         return gauge
     }
 
-    private var freeBytes: Int {
-        let free = min(directory.freeBytes ?? .max, UInt64(SpaceReport.unlimitedBytes))
-        return Int(free + (directory.hasReserve ? NodeDirectory.reserveBytes : 0))
-    }
+    private var freeBytes: Int { Int(min(directory.freeBytesWithReserve ?? .max, UInt64(SpaceReport.unlimitedBytes))) }
 
     // MARK: - Reclaiming
 
