@@ -222,6 +222,21 @@ import Testing
         #expect(bench.count { $0 == report } == 0)
     }
 
+    @Test func lateReportOfAnEarlierLeaderIsCorrected() throws {
+        var leader = Self.leader()
+        leader.membership.index = 40
+        var (bench, map) = (Bench(leader), Self.map(moves: 0))
+        try bench.give(map)
+        bench.pass(1_000)
+        let report = DriverRequest.reportGroup(
+            addresses: leader.membership.members.map(\.address), membershipIndex: 40, identity: [2])
+        #expect(bench.count { $0 == report } == 0)
+        map.number += 1
+        map.groups[2]?.addresses.append("removed")
+        try bench.give(map)
+        #expect(bench.count { $0 == report } == 1)
+    }
+
     /// The map may not know yet that another group has an address no more.
     @Test func addressesThatAreRefusedAreReportedAgain() throws {
         var bench = Bench(Self.leader())

@@ -23,7 +23,8 @@ struct MembershipReporter: Sendable {
         let isNew = known.identity != identity && !identity.isEmpty
         guard isNew || reportedIndex < membership.index else { return }
         let addresses = membership.members.map(\.address)
-        guard isNew || known.addresses != addresses else { return reportedIndex = membership.index }
+        // An earlier leader's report may still change the map, so equal addresses are compared again later.
+        guard isNew || known.addresses != addresses else { return }
         requests.send(
             .reportGroup(addresses: addresses, membershipIndex: membership.index, identity: identity), for: .membership,
             now: now)
