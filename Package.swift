@@ -198,14 +198,15 @@ var targets: [Target] = [
         swiftSettings: settings),
     // Managed hosts: the registry, the replica planner and the backup schedule, all pure.
     .target(
-        name: "FlotillaPlacement", dependencies: ["Keyspace"], path: "Sources/Sharding/Placement",
+        name: "FlotillaPlacement", dependencies: ["FlotillaSharding", "Keyspace"], path: "Sources/Sharding/Placement",
         swiftSettings: settings),
     // The cluster's problems and their remedies. Pure.
     .target(
         name: "FlotillaHealth", dependencies: ["FlotillaPlacement", "FlotillaSharding", "Keyspace"],
         path: "Sources/Health", swiftSettings: settings),
     .testTarget(
-        name: "PlacementTests", dependencies: ["FlotillaHealth", "FlotillaPlacement", "FlotillaSharding", "Keyspace"],
+        name: "PlacementTests",
+        dependencies: ["FlotillaHealth", "FlotillaPlacement", "FlotillaSharding", "Keyspace", "RaftLog"],
         swiftSettings: tests),
     .testTarget(
         name: "ShardingTests",

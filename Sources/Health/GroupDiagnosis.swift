@@ -49,6 +49,7 @@ struct GroupDiagnosis {
                 .writesRefused, "writes are refused for lack of disk space",
                 "delete keys, or free disk space" + fullestDisk)
         }
+        if let (text, remedy) = oversizedShard { add(.shardTooLarge, text, remedy) }
         // The observer may not know a new voter yet.
         let voters = leader.members.filter { voter in
             voter.isVoter && (!voter.isInactive || group.members.contains { $0.address == voter.address })
@@ -63,10 +64,17 @@ struct GroupDiagnosis {
             add(
                 .singleVoter, "it has only one voter, and tolerates no failure",
                 isManaged
-                    ? "for production, use three hosts and `flotilla init --replicas 3`"
+                    ? singleVoterRemedy
                     : "add two nodes with `flotilla group member add ID HOST:PORT --gid \(group.gid)`")
         }
         return problems
+    }
+
+    private var singleVoterRemedy: String {
+        let command = "run `flotilla host set --replicas 3`"
+        let running = observation.hosts?.overview.hosts.count { $0.status == .up } ?? 0
+        return running >= 3
+            ? command : "for production, start more hosts with --join until three are up, and \(command)"
     }
 
     private var quorumRemedy: String {
@@ -74,6 +82,33 @@ struct GroupDiagnosis {
             ? "start a majority of its hosts; if their disks are lost or outdated, stop the other hosts, and on each run "
                 + "`flotilla host recover --data-dir DIR --lost HOSTS`"
             : "start a majority of its nodes; if their disks are lost, see `flotilla group recover --help`"
+    }
+
+    /// A shard that takes most of the used space on a filling disk. Placement cannot divide it.
+    private var oversizedShard: (text: String, remedy: String)? {
+        for status in members.compactMap(\.status)
+        where status.isShortOfSpace || status.storageFree < status.storageCapacity / 4 {
+            guard let largest = status.shards.max(by: { $0.bytes < $1.bytes }), largest.bytes > 0 else { continue }
+            let fraction = Double(largest.bytes) / status.shards.reduce(0) { $0 + Double($1.bytes) }
+            let bytes = fraction * (Double(status.storageBytes) - Double(status.reusableBytes))
+            guard 2 * bytes > Double(status.storageCapacity) - Double(status.storageFree) else { continue }
+            let databases = (0..<16).filter { number in
+                observation.hosts?.overview.settings.redisMode == .standalone
+                    && observation.map.map { Slot.shard(of: Array("{db\(number)}".utf8), shardCount: $0.shardCount) }
+                        == largest.shard
+            }
+            let content =
+                databases.isEmpty ? "" : " (Redis database \(databases.map { "\($0)" }.joined(separator: " or ")))"
+            return (
+                "shard \(largest.shard)\(content) fills the disk of \(host(of: status.address)?.address ?? status.address); "
+                    + "a shard is never split, so more hosts of this size will not help",
+                "use larger disks, or "
+                    + (databases.isEmpty
+                        ? "spread its keys over more hash tags"
+                        : "load a dump of the database into a cluster in proxy mode; see docs/operations/scaling.md")
+            )
+        }
+        return nil
     }
 
     private var fullestDisk: String {

@@ -17,7 +17,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
         case controllerUnavailable, noLeader, shardsUnserved, writesRefused, replicasDisagree
         case underReplicated, hostDown, replicaUnready, alarm, diskFull, controllerUnreachable, clockJump, backupFailing
         case singleVoter, emptyHostDown, directorySetAside, placementWaiting, backupPaused, diskFilling, certificate
-        case upgradeUnfinished
+        case upgradeUnfinished, shardTooLarge
 
         package var severity: Severity {
             switch self {
@@ -26,7 +26,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
                 .backupFailing:
                 .degraded
             case .singleVoter, .emptyHostDown, .directorySetAside, .placementWaiting, .backupPaused, .diskFilling,
-                .certificate, .upgradeUnfinished:
+                .certificate, .upgradeUnfinished, .shardTooLarge:
                 .warning
             }
         }

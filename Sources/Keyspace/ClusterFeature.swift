@@ -51,6 +51,10 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case bulkCommands
     /// A shard clock that started while the voters' clocks disagreed restarts once they agree.
     case shardClockRestarts
+    /// The planner migrates shards, and the registry has each group's share of the data.
+    case placementBySize
+    /// The replica count and the replacement delay change after `init`.
+    case hostSettings
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -61,7 +65,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .groupScans, .movePriority, .managedHosts, .watch, .longKeys, .bulkCommands: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
-        case .shardClockRestarts: .v5
+        case .shardClockRestarts, .placementBySize, .hostSettings: .v5
         }
     }
 
@@ -96,6 +100,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .longKeys: "a key of more than \(Limits.shortKeyBytesMax) bytes"
         case .bulkCommands: "a transaction of more than \(Limits.smallTransactionStepsMax) steps or keys"
         case .shardClockRestarts: "restarting a shard's clock"
+        case .placementBySize: "placement by size"
+        case .hostSettings: "changing the cluster's settings"
         }
     }
 }

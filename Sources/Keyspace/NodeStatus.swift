@@ -171,6 +171,10 @@ public struct NodeStatus: Sendable, Equatable {
     public var filesystem = ""
     /// Free inside the engine's files.
     public var reusableBytes: UInt64 = 0
+    /// The free disk space that its engine needs for writes.
+    package var headroomBytes: UInt64 = 0
+    /// A requested compaction is running.
+    package var isCompacting: Bool = false
     /// It refuses new values until there is room.
     public var isShortOfSpace = false
     /// Of a leader: it refuses writes, or the larger ones, because a voter lacks disk space.

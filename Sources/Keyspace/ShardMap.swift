@@ -96,6 +96,10 @@ public struct ShardMap: Sendable, Equatable {
     public package(set) var movePriority: MovePriority = .normal
     /// Redis's `notify-keyspace-events`. Any flag needs cluster version 4.
     package var notifications: NotificationFlags = []
+    /// The planner of managed hosts places the shards, so apply does not balance them. Needs cluster version 5.
+    package var isPlacedBySize: Bool = false
+    /// Placement by size leaves these shards in their groups.
+    package var movedByOperator: Set<ShardID> = []
 
     /// The first eight bytes of the cluster's ID as a big-endian number, which requests carry; 0: there are none.
     public static func mark(ofCluster id: [UInt8]) -> UInt64 {
@@ -181,11 +185,16 @@ public struct ShardMap: Sendable, Equatable {
         }
         if version >= 5 { writer.byte(movePriority.rawValue) }
         if version >= 6 { writer.varint(UInt64(notifications.rawValue)) }
+        if version >= 7 {
+            writer.varint(movedByOperator.count)
+            for shard in movedByOperator.sorted() { writer.varint(shard.index) }
+        }
         return writer.bytes
     }
 
     /// The lowest that has room for what the map holds: what needs no newer one is read by older programs.
     private var version: UInt8 {
+        if isPlacedBySize { return 7 }
         if !notifications.isEmpty { return 6 }
         if movePriority != .normal { return 5 }
         if !resetEpochs.isEmpty { return 4 }
@@ -201,7 +210,7 @@ public struct ShardMap: Sendable, Equatable {
     public init(encoded: [UInt8]) throws(CodingError) {
         var reader = ByteReader(encoded, place: "shard map")
         let version = try reader.byte()
-        guard (1...6).contains(version) else { throw CodingError("shard map (unknown version)") }
+        guard (1...7).contains(version) else { throw CodingError("shard map (unknown version)") }
         number = try reader.varint()
         clusterID = try reader.blob()
         groups = [:]
@@ -250,6 +259,14 @@ public struct ShardMap: Sendable, Equatable {
             movePriority = priority
         }
         if version >= 6 { notifications = NotificationFlags(rawValue: UInt32(clamping: try reader.varint())) }
+        if version >= 7 {
+            isPlacedBySize = true
+            for _ in 0..<(try reader.count()) {
+                let shard = ShardID(clamping: try reader.varint())
+                guard row(shard) != nil else { throw CodingError("shard map") }
+                movedByOperator.insert(shard)
+            }
+        }
         try reader.finish()
     }
 }

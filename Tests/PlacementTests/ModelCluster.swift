@@ -1,5 +1,7 @@
 import FlotillaPlacement
+import FlotillaSharding
 import Keyspace
+import Testing
 
 /// A planner with groups that execute its requests at once. Each round takes a second.
 struct ModelCluster {
@@ -27,12 +29,19 @@ struct ModelCluster {
     /// Their snapshots stay unverified while a member of the group is on a full disk.
     var unverified: Set<HostID> = []
     var groupBytes: UInt64 = 0
+    var shardBytes: [ShardID: UInt64] = [:]
+    /// The free space of these hosts follows `shardBytes`.
+    var diskBytes: [HostID: UInt64] = [:]
+    var copiedBytes: UInt64 = 0
+    var version: ClusterVersion
+    var finishesMigrations = true
     var catchesUp = true
     /// Changes each status, given the time.
     var adjust: (inout NodeStatus, UInt64) -> Void = { _, _ in }
     var activities: [HostOverview.Activity] = []
 
-    init(zones: [String], replicas: Int = 3) {
+    init(zones: [String], replicas: Int = 3, version: ClusterVersion = .newest) {
+        self.version = version
         (registry.settings.replicas, registry.settings.replaceAfterSeconds) = (replicas, 100)
         for zone in zones { add(zone: zone) }
         registry.assign(.controller, to: "h0", as: .initial)
@@ -45,6 +54,22 @@ struct ModelCluster {
     var waits: String { activities.filter(\.waiting).map(\.text).joined(separator: "\n") }
 
     func load(_ host: HostID) -> Int { registry.replicas(on: host).count { $0.gid != .controller && $0.state.runs } }
+
+    func dataBytes(_ gid: GroupID) -> UInt64 { shardBytes.reduce(0) { $0 + (map[$1.key].gid == gid ? $1.value : 0) } }
+    func storedBytes(_ host: HostID) -> UInt64 { registry.replicas(on: host).reduce(0) { $0 + dataBytes($1.gid) } }
+
+    mutating func execute(_ command: ControllerCommand) throws {
+        map = try #require(try ControllerMachine.execute(command, on: HeldMap(map: map), at: now)).map
+        map.number += 1
+    }
+
+    private mutating func finishMigrations() throws {
+        for (shard, move) in map.moves where finishesMigrations {
+            copiedBytes += UInt64(registry.settings.replicas) * (shardBytes[shard] ?? 0)
+            try execute(.report(shard: shard, epoch: move.epoch, event: move.phase == .moving ? .activated : .rejected))
+            try execute(.report(shard: shard, epoch: move.epoch, event: .collected))
+        }
+    }
 
     /// The hosts of the controller's Raft members.
     var controllerHosts: [HostID] {
@@ -63,17 +88,25 @@ struct ModelCluster {
                 planner.record(report(host), now: now)
             }
             let statuses = registry.groups.flatMap { survey($0) }
-            let plan = planner.plan(registry, map: map, statuses: statuses, now: now)
+            if planner.needsSizes(map, now: now) {
+                let sizes = Dictionary(uniqueKeysWithValues: map.shardIDs.map { ($0, shardBytes[$0] ?? 0) })
+                planner.record(sizes: sizes, in: map, now: now)
+            }
+            let plan = planner.plan(registry, map: HeldMap(map: map), version: version, statuses: statuses, now: now)
             (registry, activities) = (plan.registry, plan.activities)
             for action in plan.actions { perform(action) }
-            for (gid, addresses) in plan.joining { map.groups[gid] = .init(addresses: addresses) }
-            for gid in plan.leaving { map.groups[gid] = nil }
+            do {
+                let record = HostsRecord(revision: 1, document: [])
+                try execute(.storeHosts(record, joining: plan.joining, leaving: plan.leaving, placing: plan.placement))
+                for gid in plan.joining.keys { map.groups[gid]?.hasReported = true }
+                try finishMigrations()
+            } catch { Issue.record(error) }
         }
     }
 
     private func report(_ host: ManagedHost) -> HostReport {
         var report = HostReport(id: host.id, address: host.address, zone: host.zone)
-        report.freeBytes = freeBytes[host.id] ?? .max
+        report.freeBytes = diskBytes[host.id].map { $0 - storedBytes(host.id) } ?? freeBytes[host.id] ?? .max
         for name in directories[host.id] ?? [] { report.replicas[name] = .init(.stopped, engine: "") }
         for replica in registry.replicas(on: host.id) where replica.state != .deletable {
             report.replicas[replica.name] = .init(failed.contains(replica.name) ? .failed : .running, engine: "lmdb")
@@ -105,7 +138,8 @@ struct ModelCluster {
             if hasStalledMember, unverified.contains($0.host ?? "") { status.alarms = [.init(.unverifiedSnapshot, "")] }
             status.isShortOfSpace = full.contains($0.host ?? "")
             if status.isShortOfSpace { status.lastApplied = 0 }
-            status.storageBytes = group.gid == .controller ? 0 : groupBytes
+            status.storageBytes = group.gid == .controller ? 0 : groupBytes + dataBytes(group.gid)
+            status.headroomBytes = diskBytes.isEmpty ? 0 : 84 << 20
             adjust(&status, now)
             return status
         }
@@ -113,7 +147,10 @@ struct ModelCluster {
 
     private mutating func perform(_ action: ReplicaPlan.Action) {
         switch action.kind {
-        case .add(let id, let address): members[action.gid]?.append(.init(id: id, address: address, isVoter: false))
+        case .add(let id, let address):
+            members[action.gid]?.append(.init(id: id, address: address, isVoter: false))
+            copiedBytes += dataBytes(action.gid)
+        case .updateAddress, .compact: Issue.record("unexpected \(action)")
         case .remove(let id): members[action.gid]?.removeAll { $0.id == id }
         case .transferLeadership(let id): members[action.gid]?.sort { $0.id == id && $1.id != id }
         }

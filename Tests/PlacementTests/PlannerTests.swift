@@ -39,7 +39,10 @@ import Testing
         cluster.run(99)
         #expect(cluster.registry == before && cluster.waits.contains("replaced in 2 s"))
         cluster.run(40)
-        #expect(cluster.registry.replicas(on: "h1").allSatisfy { $0.state == .retired })
+        #expect(
+            cluster.registry.replicas(on: "h1").allSatisfy {
+                $0.state == (cluster.map.groups[$0.gid] == nil && $0.gid != .controller ? .deletable : .retired)
+            })
         #expect(cluster.members.values.allSatisfy { $0.count == 3 })
     }
 
@@ -81,7 +84,7 @@ import Testing
         var cluster = ModelCluster(zones: ["a", "b", "c", "a"])
         try cluster.registry.apply(.drain(host: "h2"))
         cluster.run(60)
-        #expect(cluster.load("h2") == 4 && cluster.waits.contains("zone"))
+        #expect(cluster.load("h2") == cluster.map.groups.count && cluster.waits.contains("zone"))
         cluster.add(zone: "c")
         cluster.run(60)
         #expect(cluster.registry.replicas(on: "h2").isEmpty)
@@ -284,6 +287,6 @@ import Testing
         var cluster = ModelCluster(hosts: 9)
         for number in 3..<9 { try cluster.registry.apply(.drain(host: "h\(number)")) }
         cluster.run(150)
-        #expect(cluster.map.groups.count == 6 && cluster.replicas.count == 21 && cluster.activities.isEmpty)
+        #expect(cluster.map.groups.count == 1 && cluster.replicas.count == 6 && cluster.activities.isEmpty)
     }
 }

@@ -69,6 +69,13 @@ def controller_log(version):
         # The second entry has a stale revision.
         log += [("", 21, 1, "{}", 1, 6, 1, "g6:1", 0), ("", 21, 1, "{}", 0, 1, 6), ("", 21, 2, "[]", 0, 1, 6)]
         log += [("", 22, flags) for flags in (0x1BFF, 0)]
+    if version >= 5:
+        # Placement by size: a join, valid and outdated moves, an abort, an operator's move, and the end of the balance.
+        log += [*finish_migrations(10, 11, 12), ("", 23, 3, "{}", 1, 7, 1, "g7:1", 0, 0, 0, 0)]
+        moves = [field for shard in range(4) for source in (1, 5) for field in (shard, source, 7)]
+        log += [("", 23, 4, "{}", 0, 0, 8, *moves, 0, 0), ("", 23, 5, "{}", 0, 0, 0, 1, 0, 0)]
+        log += [("", 4, 5, 7), ("", 16, 1, 7, 3000), ("", 15, 1, 5)]
+        log += [("", 23, 6 + step, "{}", 0, 0, 0, 0, 510 + step) for step in range(20)]
     return log
 
 

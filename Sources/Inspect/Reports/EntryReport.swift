@@ -194,7 +194,7 @@ public struct EntryReport: Encodable, Sendable {
             self.shard = shard
         case .unpin(let shards):
             (action, detail) = ("unpin", "shards \(shards.map(\.description).joined(separator: ", "))")
-        case .storeHosts(let record, _, _): (action, detail) = ("storeHosts", "revision \(record.revision)")
+        case .storeHosts(let record, _, _, _): (action, detail) = ("storeHosts", "revision \(record.revision)")
         case .setMovePriority(let priority): (action, detail) = ("setMovePriority", priority.name)
         case .setNotifications(let flags): (action, detail) = ("setNotifications", flags.description)
         case .weigh(let weights):

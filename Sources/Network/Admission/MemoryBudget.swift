@@ -13,7 +13,7 @@ public final class MemoryBudget: Sendable {
     /// Of the machine's memory.
     private static let defaultShare = 8
     private static let defaultBytesMax = 4 << 30
-    /// Below this, one connection of a client and one of a peer can't both have their largest message.
+    /// Lets a client and a peer each have several of their largest messages in flight.
     public static let bytesMin = 256 << 20
 
     public let bytes: Int
@@ -25,8 +25,11 @@ public final class MemoryBudget: Sendable {
     public let watchers: MemoryLedger
 
     /// - Parameter bytes: `nil`: a share of the machine's memory.
-    public init(bytes: Int? = nil) {
-        let bytes = max(bytes ?? Self.defaultBytes(ofMachine: Self.machineBytes), Self.bytesMin)
+    public convenience init(bytes: Int? = nil) {
+        self.init(exactly: max(bytes ?? Self.defaultBytes(ofMachine: Self.machineBytes), Self.bytesMin))
+    }
+
+    package init(exactly bytes: Int) {
         self.bytes = bytes
         let ofPeers = bytes / 4
         clients = Self.ledger(bytes - ofPeers)

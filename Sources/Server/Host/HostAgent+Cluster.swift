@@ -47,7 +47,7 @@ extension HostAgent {
         var identity = HostIdentity(
             id: id, address: options.address, zone: options.zone, processID: processID, join: options.join)
         identity.uptimeMilliseconds = monotonicTime() - startedAt
-        (identity.callers, identity.registry) = (contact.callers.sorted(), registry)
+        (identity.callers, identity.registry) = (contact.callers.sorted(), directory.contents.registry)
         identity.reachedGroups = monitor?.reachedGroups
         return identity
     }
@@ -81,6 +81,9 @@ extension HostAgent {
     func checkDirectory() async throws {
         if let registry, directory.contents.created.isEmpty {
             try await options.gateway.checkEngine(engine, controllers: registry.controllers)
+        }
+        if case let old = directory.contents.address, old != options.address, await ask(old)?.id == id {
+            throw ServeError("this host still runs at \(old); stop it before you copy its directory", exitCode: 69)
         }
         async let responses = askPeers(options.join + [options.address])
         if registry != nil { try await report(isStarting: true) }
@@ -126,7 +129,13 @@ extension HostAgent {
             }
             return
         }
-        if let rejection = response?.rejection { throw Self.rejected(rejection) }
+        if let rejection = response?.rejection {
+            // Only a controller of release 0.3.0 refuses the new address itself.
+            let isOld =
+                directory.contents.address != options.address
+                && rejection.contains("belongs to \(directory.contents.address)")
+            throw Self.rejected(isOld ? "--moved needs this release on every host; upgrade them first" : rejection)
+        }
         contact.isCurrent = true
         if let newer = response?.registry { follow(newer) }
         let present = registry.hosts.filter { $0.state != .removed }.map(\.address)
@@ -148,7 +157,8 @@ extension HostAgent {
 
     private func makeReport(_ registry: HostRegistry, isStarting: Bool) -> HostReport {
         var report = HostReport(id: id, address: options.address, zone: options.zone)
-        (report.registryID, report.revision) = (registry.id, registry.revision)
+        (report.registryID, report.revision) = (registry.id, appliedRevision ?? registry.revision)
+        report.movedFrom = options.moved.oldAddress(of: options.address)
         (report.starts, report.isStarting) = (directory.savedStarts, isStarting)
         report.freeBytes = diskFreeBytes(directory.path) ?? .max
         report.replicas = replicas.mapValues(\.report)

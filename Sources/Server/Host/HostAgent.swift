@@ -23,6 +23,8 @@ package actor HostAgent {
     var directory: HostDirectory
     var contact: ClusterContact = ClusterContact()
     private(set) var replicas: [String: ReplicaProcess] = [:]
+    /// The revision of the registry that `replicas` reflects.
+    private(set) var appliedRevision: UInt64?
     private var deleting: Set<String> = []
     private var saveProblem: String?
     package private(set) var gateway: Gateway?
@@ -30,7 +32,7 @@ package actor HostAgent {
 
     package var id: HostID { directory.contents.id }
     var engine: EngineName { directory.contents.engine }
-    package var registry: HostRegistry? { directory.contents.registry }
+    package var registry: HostRegistry? { directory.contents.registry.map(options.moved.applied) }
 
     package init(_ options: HostOptions, log: Logger) throws {
         (self.options, self.log) = (options, log)
@@ -59,7 +61,7 @@ package actor HostAgent {
         let monitor = ReadinessMonitor(gateway, peers: peers, log: log)
         gateway.checkReplicas(with: monitor.problems)
         (self.gateway, self.monitor) = (gateway, monitor)
-        if let registry { follow(registry) }
+        if let stored = directory.contents.registry { follow(stored) }
     }
 
     /// Returns when the task is cancelled, and throws if the cluster rejects the host. Call `stop` afterwards.
@@ -86,8 +88,10 @@ package actor HostAgent {
 
     func redirect() async -> KvError { await gateway?.redirect() ?? KvError(.unavailable, "the host is starting") }
 
-    func follow(_ registry: HostRegistry) {
-        directory.contents.registry = registry
+    func follow(_ stored: HostRegistry) {
+        directory.contents.registry = stored
+        if stored[host: id]?.address == options.address { directory.contents.address = options.address }
+        let registry = options.moved.applied(to: stored)
         contact.changedAt = monotonicTime()
         save()
         supervisionWakeup.signal()
@@ -115,15 +119,16 @@ package actor HostAgent {
 
     private func supervise() async {
         while !Task.isCancelled {
-            let before = replicas.mapValues(\.report)
+            let before = (replicas.mapValues(\.report), appliedRevision)
             if let registry { reconcile(registry) }
-            if replicas.mapValues(\.report) != before { reportWakeup.signal() }
+            if (replicas.mapValues(\.report), appliedRevision) != before { reportWakeup.signal() }
             let isIdle = replicas.allSatisfy { $1.isRunning && directory.contents.created.contains($0) }
             await supervisionWakeup.wait(upTo: isIdle ? Self.idleInterval : Self.supervisionInterval)
         }
     }
 
     private func reconcile(_ registry: HostRegistry) {
+        appliedRevision = registry.revision
         let assigned = registry.replicas(on: id)
         for replica in assigned where replicas[replica.name] == nil {
             let process = ReplicaProcess(replica.name, in: directory, wakeup: supervisionWakeup, log: log)

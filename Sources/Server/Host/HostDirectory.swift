@@ -43,12 +43,8 @@ struct HostDirectory {
         contents = saved ?? Contents(id: randomID(), address: options.address, engine: options.engine ?? .default)
         if contents.registry == nil, let engine = options.engine { contents.engine = engine }
         try requireEngines()
-        guard contents.address == options.address || contents.registry == nil else {
-            throw ServeError(
-                "\(path) belongs to the host \(contents.address), not \(options.address); start it at that address, "
-                    + "or give a new host an empty --data-dir", exitCode: 64)
-        }
-        contents.address = options.address
+        if contents.registry == nil { contents.address = options.address }
+        if let registry = contents.registry, contents.address != options.address { try checkMove(options, registry) }
         guard let engine = options.engine else { return }
         guard engine == contents.engine || options.converts || contents.created.isEmpty else {
             throw ServeError(
@@ -61,6 +57,19 @@ struct HostDirectory {
             try VersionGate.checkEngine(engine, active: ClusterVersion(directoryFormat: identity.format))
         }
         contents.engine = engine
+    }
+
+    private func checkMove(_ options: HostOptions, _ registry: HostRegistry) throws {
+        guard options.moved.oldAddress(of: options.address) == contents.address else {
+            let others = registry.hosts.count > 1 ? ",… on every host, with a pair for each host that has moved" : ""
+            throw ServeError(
+                "\(path) belongs to the host \(contents.address), not \(options.address); to keep its data at the new "
+                    + "address, add --moved \(contents.address)=\(options.address)\(others); a new host needs an empty --data-dir",
+                exitCode: 64)
+        }
+        if let problem = options.moved.problem(of: contents.id, at: options.address, in: registry) {
+            throw ServeError(problem, exitCode: 64)
+        }
     }
 
     private var replicas: [(path: String, identity: DirectoryIdentity?)] {

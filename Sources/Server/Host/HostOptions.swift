@@ -1,4 +1,5 @@
 package import Engines
+package import FlotillaPlacement
 package import FlotillaServer
 
 /// The configuration of `flotilla start`.
@@ -12,18 +13,18 @@ package struct HostOptions: Sendable {
     package var converts: Bool = false
     /// The host creates a cluster of its own, without `init`.
     package var initializesItself: Bool = false
-    /// Totals for the host, in MiB.
-    package var cacheSize: Int?
-    package var memoryBudget: Int?
-    /// Flags for all replicas, for those of shard groups, for those on `engine`, and for those that serve Redis clients.
+    package let memory: HostMemory
+    package var moved: AddressChanges = AddressChanges()
+    /// `NAME=VALUE`, for the replicas on `engine`.
+    package var engineOptions: [String] = []
+    /// Flags for all replicas, for those of shard groups, and for those that serve Redis clients.
     package var nodeFlags: [String] = []
     package var groupFlags: [String] = []
-    package var engineFlags: [String] = []
     package var redisFlags: [String] = []
     /// Flags with which a client command uses the node certificate.
     package var clientFlags: [String] = []
 
-    package init(gateway: ServeOptions) { self.gateway = gateway }
+    package init(gateway: ServeOptions, memory: HostMemory) { (self.gateway, self.memory) = (gateway, memory) }
 
     var address: String { gateway.address }
 }

@@ -62,26 +62,25 @@ package final class PlacementService: ControllerExtension {
         }
     }
 
-    private func read() async throws -> (registry: HostRegistry?, map: ShardMap) {
+    private func read() async throws -> (registry: HostRegistry?, held: HeldMap) {
         try checkLeadership()
         let (record, held) = try await controller.read()
-        guard let record else { return (nil, held.map) }
+        guard let record else { return (nil, held) }
         if let cached = state.withLock({ $0.registry }), cached.revision == record.revision {
-            return (cached, held.map)
+            return (cached, held)
         }
         let registry = try JSONDecoder().decode(HostRegistry.self, from: Data(record.document))
         state.withLock { $0.registry = registry }
-        return (registry, held.map)
+        return (registry, held)
     }
 
     @discardableResult
-    private func store(_ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [])
-        async throws -> HostRegistry
-    {
+    private func store(_ changed: HostRegistry, with plan: ReplicaPlan? = nil) async throws -> HostRegistry {
         var registry = changed
         registry.revision += 1
         let record = HostsRecord(revision: registry.revision, document: Array(try JSONEncoder().encode(registry)))
-        try await controller.store(record, joining: joining, leaving: leaving)
+        try await controller.store(
+            record, joining: plan?.joining ?? [:], leaving: plan?.leaving ?? [], placing: plan?.placement)
         state.withLock { ($0.registry, $0.changedAt) = (registry, monotonicTime()) }
         return registry
     }
@@ -94,12 +93,13 @@ package final class PlacementService: ControllerExtension {
     // MARK: - Requests
 
     func list() async throws -> HostListing? {
-        guard case (let registry?, let map) = try await read() else { return nil }
+        guard case (let registry?, let held) = try await read() else { return nil }
         let (planner, activities) = state.withLock { ($0.planner, $0.activities) }
         let pending = HostOverview.Activity(subject: "cluster", text: "checking the replicas", waiting: false)
         return HostListing(
             registry: registry,
-            overview: planner.overview(registry, map: map, activities: activities ?? [pending], now: monotonicTime()))
+            overview: planner.overview(
+                registry, map: held.map, activities: activities ?? [pending], now: monotonicTime()))
     }
 
     func apply(_ change: HostChange) async throws -> HostRegistry {
@@ -107,6 +107,8 @@ package final class PlacementService: ControllerExtension {
         var registry = stored
         try registry.apply(change)
         guard registry != stored else { return stored }
+        if case .configure = change { try VersionGate.checkFeature(.hostSettings, active: controller.activeVersion()) }
+        try state.withLock { $0.planner }.check(change, of: stored, now: monotonicTime())
         if case .backup = change { return try await store(registry) }
         defer { replan() }
         return try await store(registry)
@@ -140,12 +142,12 @@ package final class PlacementService: ControllerExtension {
     }
 
     private func readOrSeed(_ seed: HostRegistry?) async throws -> HostRegistry? {
-        let (stored, map) = try await read()
+        let (stored, held) = try await read()
         guard stored == nil, var seed, seed.adoptsNodes || seed.controllers == controller.members else { return stored }
         if let problem = seed.settings.problem { throw KvError(.invalidArgument, problem) }
         // A backup may come from an earlier release. An adopted cluster is finalized by its operator.
         if !seed.adoptsNodes { try await controller.activateManagedHosts() }
-        seed.bind(to: map)
+        seed.bind(to: held.map)
         return try await store(seed)
     }
 
@@ -165,13 +167,15 @@ package final class PlacementService: ControllerExtension {
 
     /// Returns whether the next round should follow soon.
     private func runRound() async throws -> Bool {
-        guard case (let registry?, let map) = try await read() else { return false }
+        guard case (let registry?, let held) = try await read() else { return false }
+        let (map, version) = (held.map, try controller.activeVersion())
+        await measureShards(of: map)
         let addresses = state.withLock { $0.planner.addresses(in: registry) }
         nodes.keepOnly(addresses)
-        let statuses = await addresses.concurrentMap { [controller] in await controller.status(of: $0) }.compactMap(
-            \.self)
+        let statuses = await survey(addresses, isBrief: true)
         let plan = state.withLock { state in
-            let plan = state.planner.plan(registry, map: map, statuses: statuses, now: monotonicTime())
+            let plan = state.planner.plan(
+                registry, map: held, version: version, statuses: statuses, now: monotonicTime())
             state.refusals = state.refusals.filter { gid, _ in plan.actions.contains { $0.gid == gid } }
             let refusals = state.refusals.sorted { $0.key < $1.key }.map {
                 HostOverview.Activity(subject: registry[group: $0]?.name ?? "", text: "retrying: \($1)", waiting: false)
@@ -180,20 +184,35 @@ package final class PlacementService: ControllerExtension {
             return plan
         }
         for action in plan.actions { perform(action) }
-        if plan.registry != registry || !plan.leaving.isEmpty { try await commit(plan, over: registry) }
+        if plan.changes(registry, map) { try await commit(plan, over: registry) }
         return plan.activities.contains { !$0.waiting }
             && state.withLock { monotonicTime() < $0.changedAt + Self.busyTime }
+    }
+
+    private func survey(_ addresses: [String], isBrief: Bool) async -> [NodeStatus] {
+        await addresses.concurrentMap { [controller] in await controller.status(of: $0, isBrief: isBrief) }.compactMap(
+            \.self)
+    }
+
+    /// It has its own requests, because a slow measurement must not make a replica count as missing.
+    private func measureShards(of map: ShardMap) async {
+        guard state.withLock({ $0.planner.needsSizes(map, now: monotonicTime()) }) else { return }
+        let sizes = await ShardSizes.bytes(in: map, survey(map.groups.values.flatMap(\.addresses), isBrief: false))
+        state.withLock { $0.planner.record(sizes: sizes, in: map, now: monotonicTime()) }
     }
 
     private func commit(_ plan: ReplicaPlan, over old: HostRegistry) async throws {
         var registry = plan.registry
         do {
-            try await store(registry, joining: plan.joining, leaving: plan.leaving)
+            try await store(registry, with: plan)
         } catch let error as KvError where error.code == .failedPrecondition {
             // A refused change of the shard map must not block healing.
             state.withLock { $0.activities?.append(.init(subject: "cluster", text: error.message, waiting: true)) }
             for gid in plan.joining.keys { registry[group: gid]?.isJoined = false }
             if registry != old { try await store(registry) }
+        }
+        for move in plan.placement?.moves ?? [] {
+            controller.log.info("placement: shard \(move.shard) moves from group \(move.from) to group \(move.to)")
         }
         for replica in registry.groups.flatMap(\.replicas)
         where old[group: replica.gid]?[replica: replica.id]?.state != replica.state {
@@ -211,6 +230,9 @@ package final class PlacementService: ControllerExtension {
                 case .add(let id, let address):
                     _ = try await nodes.change(.add(id: id, address: address), of: action.gid, at: action.leader)
                 case .remove(let id): _ = try await nodes.change(.remove(id: id), of: action.gid, at: action.leader)
+                case .updateAddress(let id, let address):
+                    _ = try await nodes.change(.update(id: id, address: address), of: action.gid, at: action.leader)
+                case .compact(let address): _ = try await nodes.compaction(of: action.gid, at: address, start: true)
                 case .transferLeadership(let id):
                     _ = try await nodes.transferLeadership(of: action.gid, to: id, at: action.leader)
                 }

@@ -5,34 +5,30 @@ internal import Keyspace
 
 /// Builds the command line of a managed replica.
 struct ReplicaArguments {
-    /// A controller stores little, so it is sized as one of this many nodes.
-    private static let controllerShares: Int = 16
-
     let options: HostOptions
     let registry: HostRegistry
     let replica: ManagedReplica
 
-    var shares: Int {
-        replica.gid == .controller ? Self.controllerShares : replica.host.map(registry.memoryShares) ?? 1
-    }
+    var share: HostMemory.Share { options.memory.share(of: replica.gid, on: replica.host, in: registry) }
 
     func words(directory: String, engine: EngineName, bootstraps: Bool) throws -> [String] {
         let port = Address(replica.address)?.port ?? 0
         let listen = Address(host: try options.gateway.validated().host, port: port)
-        let peers = bootstraps ? [replica.address] : Set(registry[group: replica.gid]?.addresses ?? []).sorted()
+        let members = bootstraps ? [replica] : registry[group: replica.gid]?.replicas.filter(\.state.runs) ?? []
+        let peers = members.map(\.address)
         var words = [
             replica.gid == .controller ? "controller" : "group", "serve", "--id=\(replica.id)", "--db=\(directory)",
             "--engine=\(engine)", "--listen=\(listen)", "--cluster=\(peers.joined(separator: ","))",
-            "--nodes-per-host=\(shares)", "--exit-with-parent", "--managed",
+            "--nodes-per-host=\(share.neighbors)", "--cache-size=\(share.cache)", "--memory-share=\(share.budget)",
+            "--exit-with-parent", "--managed",
         ]
-        if !bootstraps { words.append("--joining-address=\(replica.address)") }
+        if !bootstraps { words += ["--joining-address=\(replica.address)"] + members.map { "--member-id=\($0.id)" } }
         words += options.nodeFlags + timeoutFlags
         guard replica.gid != .controller else { return words + ["--shards=\(registry.settings.shards)"] }
         // The host redirects to the controller even after all its replicas have moved.
         let controllers = registry.controllers + [options.address]
         words += ["--gid=\(replica.gid)", "--controllers=\(controllers.joined(separator: ","))"] + options.groupFlags
-        if engine == options.engine { words += options.engineFlags }
-        return words + memoryFlags + redisFlags(port: port + 1)
+        return words + engineFlags(for: engine) + redisFlags(port: port + 1)
     }
 
     /// No key request waits for the controller, so it trades failover time for a lower idle load.
@@ -44,14 +40,16 @@ struct ReplicaArguments {
         ]
     }
 
-    private var memoryFlags: [String] {
-        [
-            options.cacheSize.map { "--cache-size=\(max($0 / shares, EngineTuning.cacheMebibytesRange.lowerBound))" },
-            // The gateway has the other half.
-            options.memoryBudget.map {
-                "--memory-budget=\(max($0 / 2 / shares, ServeOptions.memoryBudgetRange.lowerBound))"
-            },
-        ].compactMap(\.self)
+    /// Leaves out the buffer sizes that exceed the replica's cache.
+    private func engineFlags(for engine: EngineName) -> [String] {
+        var kept: [String] = []
+        // An option that lowers a size may make space for one that precedes it.
+        for added in [options.engineOptions] + options.engineOptions.map({ [$0] }) where engine == options.engine {
+            let tuning = try? EngineTuning(
+                engine, cacheBytes: share.cache << 20, cores: 1, openFiles: 1, options: kept + added)
+            if tuning != nil { kept += added }
+        }
+        return kept.map { "--engine-option=\($0)" }
     }
 
     private func redisFlags(port: Int) -> [String] {

@@ -20,7 +20,7 @@ final class ReplicaProcess {
     private var running: (process: SupervisedProcess, job: Job)?
     private var stoppingSince: UInt64?
     private var engine: EngineName
-    private var shares: Int?
+    private var share: HostMemory.Share?
     private var restart: HostReport.Replica.Restart?
     /// A failed conversion is not repeated before the host restarts.
     private var conversionProblem: String?
@@ -76,9 +76,7 @@ final class ReplicaProcess {
 
     private func neededRestart(_ arguments: ReplicaArguments) -> HostReport.Replica.Restart? {
         if arguments.options.converts, engine != arguments.options.engine, conversionProblem == nil { return .convert }
-        // Caches take a quarter of a share, so a share that is off by half needs no restart.
-        guard let shares, 2 * arguments.shares > 3 * shares || 2 * arguments.shares <= shares else { return nil }
-        return .resize
+        return share == nil || share == arguments.share ? nil : .resize
     }
 
     private func start(_ arguments: ReplicaArguments, bootstraps: Bool) throws {
@@ -92,7 +90,7 @@ final class ReplicaProcess {
             return try spawn(.convert, ["host", "convert-replica", "--", path] + (target.map { [$0.rawValue] } ?? []))
         }
         engine = try NodeDirectory.identity(at: path)?.engineName ?? engine
-        shares = arguments.shares
+        share = arguments.share
         try spawn(.serve, arguments.words(directory: path, engine: engine, bootstraps: bootstraps))
     }
 

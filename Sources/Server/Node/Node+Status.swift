@@ -43,6 +43,7 @@ extension Node {
             status.storageFree = space.freeBytes
             status.filesystem = space.name
         }
+        (status.headroomBytes, status.isCompacting) = (engine.capabilities.headroomBytes, compaction.isRunning)
         status.isShortOfSpace =
             space.isShort || transferSpace.lacksSpaceToCatchUp(needsShard: self.host?.status.waitsFor != nil)
         status.refusesWrites = role == .leader && space.account.withLedger { $0.refusesWrites }

@@ -107,6 +107,9 @@ final class Node<Machine: StateMachine>: Sendable {
             id: id, incarnation: incarnation, gid: options.gid, address: options.address, founders: options.cluster,
             controllers: options.controllers, directory: options.directory)
         configuration.joinsOnly = options.joiningAddress != nil
+        for (id, address) in zip(options.memberIDs, options.cluster) {
+            configuration.memberAddresses[ReplicaID(id)] = address
+        }
         state = Mutex(State(core: NodeCore(configuration)))
         var tuning: EngineTuning = options.tuning
         tuning.limitWriteBuffers(freeDiskBytes: directory.freeBytes ?? 0)

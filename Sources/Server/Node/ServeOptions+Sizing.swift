@@ -8,6 +8,14 @@ extension ServeOptions {
     /// A node's share of the memory of the machine or container.
     package static func memoryBytes(nodesPerHost: Int) -> Int { MemoryBudget.machineBytes / nodesPerHost }
 
+    /// The defaults of a node that has the machine or container to itself, in MiB.
+    package static var defaultMemory: (cache: Int, budget: Int) {
+        let bytes = MemoryBudget.machineBytes
+        return (
+            EngineTuning.defaultCacheBytes(memoryBytes: bytes) >> 20, MemoryBudget.defaultBytes(ofMachine: bytes) >> 20
+        )
+    }
+
     /// A node's share of the cores of the machine or container.
     package static func cores(nodesPerHost: Int) -> Int {
         max(1, min(ProcessInfo.processInfo.activeProcessorCount, CgroupLimits().cores ?? .max) / nodesPerHost)

@@ -22,6 +22,10 @@ public struct ServeOptions: Sendable {
     public var listen: String?
     /// The address of a managed replica that must not bootstrap. `cluster` then has no positions.
     package var joiningAddress: String?
+    /// With `joiningAddress`: the IDs of the first nodes in `cluster`.
+    package var memberIDs: [UInt64] = []
+    /// A managed replica's part of its host's budget, in MiB. It may be below `memoryBudgetRange`.
+    package var memoryShareMebibytes: Int?
     /// Applies to all of the node's ports; `nil`: plaintext.
     package var tls: ServerTLS?
     package var securityLog: SecurityLog?
@@ -111,7 +115,10 @@ public struct ServeOptions: Sendable {
     /// In bytes a second.
     var moveRate: UInt64? { moveRateMebibytes.map { UInt64($0) << 20 } }
 
-    var memoryBudget: MemoryBudget { MemoryBudget(bytes: memoryBudgetMebibytes.map { $0 << 20 }) }
+    var memoryBudget: MemoryBudget {
+        memoryShareMebibytes.map { MemoryBudget(exactly: $0 << 20) }
+            ?? MemoryBudget(bytes: memoryBudgetMebibytes.map { $0 << 20 })
+    }
 
     public var isController: Bool { gid == .controller }
     public var role: String { isController ? "controller" : "group" }

@@ -38,7 +38,8 @@ public enum ControllerCommand: Sendable, Equatable {
     /// Since cluster version 4.
     case setNotifications(NotificationFlags)
     /// Replaces the host registry, and joins and removes groups in the same step. Since cluster version 4.
-    case storeHosts(HostsRecord, joining: [GroupID: [String]], leaving: [GroupID])
+    /// `placing` needs version 5, and ends balancing by count for good.
+    case storeHosts(HostsRecord, joining: [GroupID: [String]], leaving: [GroupID], placing: ShardPlacement? = nil)
 
     /// What a group says of a move.
     public enum MoveEvent: UInt8, Sendable {
@@ -115,13 +116,14 @@ public enum ControllerCommand: Sendable, Equatable {
         case .setNotifications(let flags):
             writer.byte(22)
             writer.varint(UInt64(flags.rawValue))
-        case .storeHosts(let record, let joining, let leaving):
-            writer.byte(21)
+        case .storeHosts(let record, let joining, let leaving, let placement):
+            writer.byte(placement == nil ? 21 : 23)
             writer.varint(record.revision)
             writer.blob(record.document)
             Self.encode(joining, to: &writer)
             writer.varint(leaving.count)
             for gid in leaving { writer.varint(gid.rawValue) }
+            placement?.encode(to: &writer)
         case .pin(let shard, let gid):
             writer.byte(14)
             writer.varint(shard.index)
@@ -196,12 +198,13 @@ public enum ControllerCommand: Sendable, Equatable {
                 throw CodingError("controller command")
             }
             command = .setMovePriority(priority)
-        case 21:
+        case 21, 23:
             let record = HostsRecord(revision: try reader.varint(), document: try reader.blob())
             let joining = try groups(from: &reader)
             var leaving: [GroupID] = []
             for _ in 0..<(try reader.count()) { leaving.append(GroupID(try reader.varint())) }
-            command = .storeHosts(record, joining: joining, leaving: leaving)
+            let placement = tag == 23 ? try ShardPlacement(from: &reader) : nil
+            command = .storeHosts(record, joining: joining, leaving: leaving, placing: placement)
         case 22: command = .setNotifications(NotificationFlags(rawValue: UInt32(clamping: try reader.varint())))
         default: throw CodingError("controller command")
         }

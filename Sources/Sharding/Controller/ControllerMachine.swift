@@ -98,7 +98,9 @@ public struct ControllerMachine: StateMachine {
         case .success(let next?):
             if case .changeAuth(let change) = decoded.command, let refusal = try Self.apply(change, in: &context) {
                 reply = .refused(refusal)
-            } else if case .storeHosts(let hosts, _, _) = decoded.command, let refusal = try hosts.store(in: &context) {
+            } else if case .storeHosts(let hosts, _, _, _) = decoded.command,
+                let refusal = try hosts.store(in: &context)
+            {
                 reply = .refused(refusal)
             } else {
                 reply = .map(try record(next, in: &context))
@@ -135,6 +137,9 @@ public struct ControllerMachine: StateMachine {
         case .setNotifications:
             guard try !ClusterVersion(in: context).supports(.keyspaceNotifications) else { return nil }
             return .refused(ControllerRefusal(.precondition, "keyspace notifications need cluster version 4"))
+        case .storeHosts(_, _, _, _?):
+            guard try !ClusterVersion(in: context).supports(.placementBySize) else { return nil }
+            return .refused(ControllerRefusal(.precondition, "placement by size needs cluster version 5"))
         case .storeHosts:
             guard try !ClusterVersion(in: context).supports(.managedHosts) else { return nil }
             return .refused(ControllerRefusal(.precondition, "managed hosts need cluster version 4"))
@@ -222,7 +227,7 @@ public struct ControllerMachine: StateMachine {
 
     /// What follows from a command at a log time; `nil` before initialisation. Unchanged if the command asks for what
     /// is so already.
-    static func execute(
+    package static func execute(
         _ command: ControllerCommand, on held: HeldMap?, at now: Milliseconds, _ plant: Plant? = nil
     ) throws(ControllerRefusal) -> HeldMap? {
         if case .initialize(let shardCount, let clusterID) = command {
@@ -258,7 +263,8 @@ public struct ControllerMachine: StateMachine {
         case .weigh(let weights): try next.map.weigh(weights, isHeld: isHeld)
         case .setMovePriority(let priority): next.map.movePriority = priority
         case .setNotifications(let flags): next.map.notifications = flags
-        case .storeHosts(_, let joining, let leaving):
+        case .storeHosts(_, let joining, let leaving, let placement):
+            if let placement { next.map.apply(placement, isHeld: isHeld) }
             if !joining.isEmpty { try next.map.join(joining, isHeld: isHeld) }
             if !leaving.isEmpty { try next.map.leave(leaving, isHeld: isHeld, waiting: next.hold?.waiting ?? [:]) }
         case .hold(let id, let holder, let lasts): try next.hold(id, holder, lasts: lasts, at: now)

@@ -45,7 +45,7 @@ extension HeldMap {
         var wanted = map
         try wanted.move(shard, to: gid, pins: pins)
         hold?.waiting[shard] = wanted[shard] == map[shard] ? nil : gid
-        map.pinned = wanted.pinned
+        (map.pinned, map.movedByOperator) = (wanted.pinned, wanted.movedByOperator)
     }
 
     /// - Parameter gid: `nil`: where the shard is, or where it is going.

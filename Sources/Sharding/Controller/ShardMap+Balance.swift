@@ -1,9 +1,9 @@
-internal import Keyspace
+package import Keyspace
 
 /// How shards are spread over the groups.
 extension ShardMap {
     /// Groups that may receive shards, in order.
-    var openGroups: [GroupID] { groups.filter { !$0.value.isLeaving && $0.value.weight > .zero }.keys.sorted() }
+    package var openGroups: [GroupID] { groups.filter { !$0.value.isLeaving && $0.value.weight > .zero }.keys.sorted() }
 
     /// Gives every shard a place with as few moves as possible, so that each group has its share (`FairShares`): with equal
     /// weights no two groups differ by more than one. The same input gives the same output on every replica: everything is
@@ -12,6 +12,8 @@ extension ShardMap {
         let open = openGroups
         guard !open.isEmpty else { return }
         placeOrphans(avoiding: avoiding)
+        // The planner completes the balance.
+        guard !isPlacedBySize else { return isBalancePending = true }
         let before = load()
         let shares = shares(of: open.reduce(0) { $0 + before[$1, default: 0] }, among: open)
         while true {
@@ -55,6 +57,7 @@ extension ShardMap {
             let target = best == avoiding[shard] ? open.filter { $0 != best }.min(by: isEmptier) ?? best : best
             // Evened out once it has arrived, by a try with whatever is there to move then.
             if target != best { isBalancePending = true }
+            movedByOperator.remove(shard)
             send(shard, to: target)
         }
     }

@@ -165,6 +165,7 @@ extension ShardMap {
         guard let group = groups[gid] else { throw unknown(gid) }
         if group.isLeaving { throw ControllerRefusal(.precondition, "group \(gid) is leaving") }
         if pins { pinned.insert(shard) }
+        if isPlacedBySize { movedByOperator.insert(shard) }
         if destination(shard) == gid { return }
         if !pins {
             if pinned.contains(shard) {

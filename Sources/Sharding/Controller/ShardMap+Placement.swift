@@ -7,6 +7,7 @@ extension ShardMap {
         guard !shards.isEmpty else { throw ControllerRefusal(.invalid, "unpin names no shard") }
         for shard in shards where row(shard) == nil { throw outOfRange(shard) }
         pinned.subtract(shards)
+        movedByOperator.subtract(shards)
         if !isHeld { placeOrphans() }
     }
 

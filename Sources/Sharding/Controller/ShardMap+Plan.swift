@@ -40,7 +40,7 @@ extension ShardMap {
     /// The map as far as plans look: epochs say nothing here, and counting on from those of a stranger could overflow.
     var plannable: ShardMap {
         var plannable = self
-        plannable.isBalancePending = false
+        (plannable.isBalancePending, plannable.isPlacedBySize) = (false, false)
         for shard in shardIDs {
             plannable[shard].epoch = 0
             plannable[shard].move?.epoch = 1

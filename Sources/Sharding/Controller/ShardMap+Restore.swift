@@ -10,6 +10,8 @@ extension ShardMap {
         var next = self
         next.number += 1
         next.clusterID = clusterID
+        // The new cluster may have no planner.
+        if isPlacedBySize { (next.isPlacedBySize, next.isBalancePending, next.movedByOperator) = (false, false, []) }
         for shard in shardIDs where self[shard].gid != .none { next[shard].epoch += KeyVersions.restoredEpochs }
         for record in records {
             next.groups[record.gid]?.addresses = record.membership.members.map(\.address)

@@ -31,6 +31,7 @@ extension GroupMachine {
         for (shard, var record) in shards where record.needsClockRestart(atLogTime: logTime, bounds) {
             record.startClock(at: record.time(atLogTime: logTime), logTime: logTime, bounds)
             setRecord(shard, record)
+            clockRestarts += 1
         }
     }
 }

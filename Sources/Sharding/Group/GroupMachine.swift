@@ -68,6 +68,8 @@ public struct GroupMachine: StateMachine {
     var hasPadding: Bool = false
     /// If not `nil`, collects the expiries that each entry shortened. The simulator needs them, and no reply has them.
     package var trims: [LogIndex: [(key: [UInt8], expiry: Milliseconds)]]?
+    /// The shard clocks that have restarted since the machine was loaded. The simulator reports it.
+    package internal(set) var clockRestarts: Int = 0
 
     /// A known defect that is put back, for the simulator to find.
     package var plant: Plant?

@@ -18,6 +18,8 @@ public enum NodeCondition: Sendable, Equatable {
     case awaitsPlacement
     /// Its group looks for it at another address.
     case movedAway(known: String, own: String, command: String)
+    /// Its host has a new address.
+    case awaitsAddressUpdate(known: String)
     /// The shard map knows the group by founders whose disks are gone, all of them.
     case foundedAnew(GroupID)
 
@@ -36,7 +38,7 @@ public enum NodeCondition: Sendable, Equatable {
             case .awaitsFounders: .awaitsFounders
             case .founderIsAnother, .founderHasAnotherList: .foundersDisagree
             case .awaitsMembership, .awaitsPlacement: .awaitsMembership
-            case .movedAway: .movedAway
+            case .movedAway, .awaitsAddressUpdate: .movedAway
             case .foundedAnew: .foundedAnew
             }
         return NodeStatus.Obstacle(reason, sentence)
@@ -59,6 +61,7 @@ public enum NodeCondition: Sendable, Equatable {
             \(command) (if the group has permanently lost its quorum, see `flotilla group recover --help`)
             """
         case .awaitsPlacement: "waiting for the controller to add this replica to its group"
+        case .awaitsAddressUpdate(let known): "waiting for the controller to replace its old address, \(known)"
         case .movedAway(let known, let own, let command):
             """
             the group knows this node at \(known), but it was started at \(own); start it at the old address, or \

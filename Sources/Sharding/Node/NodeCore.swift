@@ -28,6 +28,8 @@ public struct NodeCore: Sendable {
         public var directory: String
         /// The node never bootstraps, and `founders` lists nodes of its group in any order.
         package var joinsOnly: Bool = false
+        /// With `joinsOnly`: the members' addresses in the host registry, which may be newer than those in the log.
+        package var memberAddresses: [ReplicaID: String] = [:]
 
         public init(
             id: ReplicaID, incarnation: Incarnation, gid: GroupID, address: String, founders: [String],
@@ -414,8 +416,7 @@ public struct NodeCore: Sendable {
     /// A member that was started under another address can't be found by the others.
     private mutating func compareAddresses(with membership: Membership) -> NodeCondition? {
         listed = [:]
-        for (number, address) in configuration.founders.enumerated() where !configuration.joinsOnly {
-            let id = ReplicaID(UInt64(number))
+        for (id, address) in configuration.joinsOnly ? configuration.memberAddresses : configuration.numberedFounders {
             guard id != configuration.id, let known = membership[id]?.address,
                 Self.spelledAlike([known]) != Self.spelledAlike([address])
             else { continue }
@@ -429,6 +430,7 @@ public struct NodeCore: Sendable {
         }
         hasMoved = true
         listed[configuration.id] = configuration.address
+        if configuration.joinsOnly { return .awaitsAddressUpdate(known: own.address) }
         // One that is where the log has it, if there is any: a list may be older.
         let others = membership.members.filter { $0.id != configuration.id }
         let other = others.first { listed[$0.id] == nil } ?? others.first

@@ -14,7 +14,7 @@ public enum NodeNote: Sendable, Equatable, CustomStringConvertible {
         switch self {
         case .condition(let condition):
             switch condition {
-            case .starting, .awaitsController, .awaitsFounders, .awaitsPlacement: .info
+            case .starting, .awaitsController, .awaitsFounders, .awaitsPlacement, .awaitsAddressUpdate: .info
             case .awaitsMembership: .warning
             case .founderIsAnother, .founderHasAnotherList, .movedAway: .error
             case .foundedAnew: .critical

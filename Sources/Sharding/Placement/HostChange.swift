@@ -8,6 +8,8 @@ package enum HostChange: Sendable, Equatable, Codable {
     case pause
     case resume
     case backup(BackupChange)
+    /// `nil` keeps a setting. Since cluster version 5; `ReplicaPlanner.check` must accept it too.
+    case configure(replicas: Int?, replaceAfterSeconds: Int?, mayLower: Bool)
 }
 
 extension HostRegistry {
@@ -19,6 +21,17 @@ extension HostRegistry {
         case .pause: isPaused = true
         case .resume: isPaused = false
         case .backup(let change): try changeBackups(change)
+        case .configure(let replicas, let seconds, let mayLower):
+            var new = settings
+            (new.replicas, new.replaceAfterSeconds) = (replicas ?? new.replicas, seconds ?? new.replaceAfterSeconds)
+            if let problem = new.problem { throw KvError(.invalidArgument, problem) }
+            guard mayLower || new.replicas >= settings.replicas else {
+                throw KvError(
+                    .failedPrecondition,
+                    "going from \(settings.replicas) replicas to \(new.replicas) deletes copies of every key; add --force to confirm"
+                )
+            }
+            settings = new
         }
     }
 
@@ -39,7 +52,7 @@ extension HostRegistry {
 
     private mutating func set(_ name: String, to state: ManagedHost.State) throws(KvError) {
         let host = try host(named: name)
-        guard host.state != .removed || state == .removed else {
+        guard host.state != .removed || state == .removed || replicas(on: host.id).contains(where: \.state.runs) else {
             throw KvError(.failedPrecondition, "\(host.address) was removed; start it on an empty directory to add it")
         }
         self[host: host.id]?.state = state

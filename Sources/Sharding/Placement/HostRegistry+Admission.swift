@@ -12,26 +12,32 @@ extension HostRegistry {
             return admit(report)
         }
         let remedy = "start the host on an empty --data-dir to add it again"
-        guard host.address == report.address else { return "its directory belongs to \(host.address); \(remedy)" }
+        guard host.address == report.address || host.address == report.movedFrom else {
+            return "its directory belongs to \(host.address); \(remedy)"
+        }
         if report.isStarting, report.starts < host.starts {
             return
                 "its directory is an outdated copy, which may lack acknowledged writes; use the original, or \(remedy)"
         }
         if host.state == .removed, replicas(on: host.id).isEmpty { return "it was removed from the cluster; \(remedy)" }
         (host.zone, host.starts) = (report.zone, max(host.starts, report.starts))
+        let hasMoved = host.address != report.address
+        if hasMoved, let problem = conflict(moving: host.id, to: report.address) { return problem }
         self[host: host.id] = host
+        if hasMoved, !report.isStarting { move(host.id, to: report.address) }
         return nil
     }
 
-    private func conflict(withNewHost text: String) -> String? {
+    func conflict(withNewHost text: String) -> String? {
         let others = hosts.filter { $0.state != .removed }.compactMap { Address($0.address) }
         guard others.count < Self.hostsMax else { return "a cluster has at most \(Self.hostsMax) hosts; remove one" }
         guard let new = Address(text) else { return nil }
         for other in others where other != new {
             if other.isLoopback != new.isLoopback {
-                return "\(new) and \(other) cannot reach each other; give every host a non-loopback --listen address"
+                return
+                    "\(new) and \(other) cannot reach each other; give every host a non-loopback --listen address, with --moved if it has data"
             }
-            if other.numericHost == new.numericHost, abs(other.port - new.port) < ManagedHost.portSpan {
+            if ManagedHost.portsOverlap("\(other)", text) {
                 return "the ports of \(new) and \(other) overlap; choose ports at least \(ManagedHost.portSpan) apart"
             }
         }
@@ -50,13 +56,6 @@ extension HostRegistry {
     }
 
     package var adoptsNodes: Bool { self[group: .controller]?.adoptedAddresses.isEmpty == false }
-
-    /// The number of shard group replicas among which a host divides its memory.
-    package func memoryShares(on host: HostID) -> Int {
-        let present = groups.count { $0.gid != .controller && $0.staying.contains { $0.host == host } }
-        // A new host expects its share, so that it need not restart its first replicas.
-        return max(1, present, min(settings.replicas, groups.count - 1))
-    }
 }
 
 extension ManagedHost {

@@ -25,6 +25,8 @@ package struct HostReport: Sendable, Equatable, Codable {
 
     package var id: HostID
     package var address: String
+    /// The host's earlier address, from `--moved`.
+    package var movedFrom: String?
     package var zone: String
     package var starts: UInt64 = 0
     /// The host has not counted this start yet, and runs no replica.

@@ -11,6 +11,8 @@ package struct ManagedGroup: Sendable, Equatable, Codable {
     package var adoptedAddresses: [String] = []
     /// The replica that may stop now, to change its engine or its memory share.
     package var restarting: UInt64?
+    /// Its approximate size, in percent of the average group's; `nil` counts as 100. Since cluster version 5.
+    package var dataShare: Int?
 
     package init(gid: GroupID, isJoined: Bool) { (self.gid, self.isJoined) = (gid, isJoined) }
 
@@ -51,7 +53,7 @@ package struct ManagedReplica: Sendable, Equatable, Codable {
     package let id: UInt64
     /// `nil` for an adopted node, which the operator runs.
     package let host: HostID?
-    package let address: String
+    package internal(set) var address: String
     package var state: State
     /// The member that leaves once this replica has caught up.
     package var replaces: UInt64?

@@ -4,7 +4,7 @@ package struct ManagedHost: Sendable, Equatable, Codable {
     package enum State: String, Sendable, Codable {
         case active
         case draining
-        /// Its replicas are replaced without the usual delay. It cannot rejoin with its directory.
+        /// Its replicas are replaced without the usual delay. Once it has none, it cannot rejoin with its directory.
         case removed
     }
 
@@ -15,7 +15,7 @@ package struct ManagedHost: Sendable, Equatable, Codable {
 
     package let id: HostID
     /// The advertised gRPC address.
-    package let address: String
+    package internal(set) var address: String
     /// Empty if the host has none.
     package var zone: String
     package var state: State = .active
@@ -25,6 +25,11 @@ package struct ManagedHost: Sendable, Equatable, Codable {
     private var nextSlot: Int = 0
 
     package init(id: HostID, address: String, zone: String) { (self.id, self.address, self.zone) = (id, address, zone) }
+
+    static func portsOverlap(_ one: String, _ other: String) -> Bool {
+        guard let one = Address(one), let other = Address(other) else { return false }
+        return one.numericHost == other.numericHost && abs(one.port - other.port) < portSpan
+    }
 
     mutating func takeAddress(avoiding used: Set<String>) -> String? {
         guard let base = Address(address) else { return nil }

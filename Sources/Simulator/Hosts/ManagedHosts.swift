@@ -1,13 +1,14 @@
 internal import FlotillaHealth
 internal import FlotillaPlacement
+internal import Keyspace
 internal import RaftLog
 
-/// The state of the scenarios `hosts`, `host-recovery`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
+/// The state of the scenarios `growth`, `hosts`, `host-recovery`, `many-hosts`, `rolling-wipe` and `stalled-voter`.
 final class ManagedHosts {
     /// A machine that runs `flotilla start`.
     final class Machine {
         /// Its identity.
-        let report: HostReport
+        var report: HostReport
         var registry: HostRegistry?
         /// By node.
         var supervision: [Int: ReplicaSupervision] = [:]
@@ -15,6 +16,7 @@ final class ManagedHosts {
         var restarts: Set<Int> = []
         var backups: SimulatedBackupRunner?
         var smallDisk: SmallDisk?
+        var sizedDisk: SizedDisk?
         var downUntil: UInt64 = 0
         /// Until then, it runs its replicas and does not report.
         var silentUntil: UInt64 = 0
@@ -62,6 +64,14 @@ final class ManagedHosts {
     var forgotten: Set<Int> = []
     /// Recovered groups that have not had all their voters since.
     var regrowing: Set<GroupID> = []
+    /// The number of voters that each group has reached and must keep.
+    var votersMin: [GroupID: Int] = [:]
+    /// Nominal sizes. A shard without one is empty.
+    var shardBytes: [ShardID: UInt64] = [:]
+    var moved: AddressChanges = AddressChanges()
+    var hasStepsLeft: Bool = false
+    /// When a replica or a shard was last being copied.
+    var busyAt: UInt64 = 0
     var health: ClusterHealth?
     var deleted: Set<Int> = []
     /// The result of each group's first `entries` committed entries.
@@ -72,6 +82,7 @@ final class ManagedHosts {
     var timing: ReplicaPlanner.Timing {
         var timing = ReplicaPlanner.Timing()
         (timing.hostTimeout, timing.settleTime, timing.joinTimeout, timing.backoff) = (800, 800, 4_000, 200...2_000)
+        (timing.balanceInterval, timing.coolDown) = (1_500, 3_000)
         return timing
     }
 }

@@ -35,7 +35,7 @@ extension World {
             let running = try committedMembership(of: gid).voters.count {
                 nodes[groups[gid].nodes[Int($0.rawValue)]].isUp
             }
-            if running < ManagedHosts.replicas {
+            if running < registry.settings.replicas {
                 try violate("the cluster is reported healthy, although group \(gid) has \(running) running voters")
             }
         }

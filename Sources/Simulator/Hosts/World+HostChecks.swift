@@ -24,9 +24,13 @@ extension World {
         guard maps.last?.groups.isEmpty == false else { return }
         for gid in expectedGroups {
             let voters = try committedMembership(of: gid).voters.count
-            if voters >= ManagedHosts.replicas {
-                managed.regrowing.remove(gid)
-            } else if !managed.regrowing.contains(gid) {
+            let wanted = managed.registry.settings.replicas
+            // A learner that is promoted while the planner abandons it never counts.
+            let reached = min(voters, managed.registry[group: gid]?.replicas.count { $0.state == .member } ?? 0)
+            if reached >= wanted { managed.regrowing.remove(gid) }
+            let floor = options.grows ? min(wanted, max(managed.votersMin[gid] ?? 0, reached)) : wanted
+            managed.votersMin[gid] = floor
+            if voters < floor, !managed.regrowing.contains(gid) {
                 try violate("group \(gid) has shrunk to \(voters) voters")
             }
         }
@@ -43,6 +47,7 @@ extension World {
     /// Every group has one replica in each zone, on hosts that run, and the hosts of a zone share its load.
     mutating func checkPlacement() throws {
         guard isManaged else { return }
+        if options.grows { return try checkGrowthEnded() }
         if !options.recoversHost { try checkBackupsResumed() }
         if let activity = managed.activities.first {
             try violate("placement has not finished: \(activity.subject): \(activity.text)")

@@ -20,7 +20,9 @@ extension World {
     private var stallTime: UInt64 { options.stallsVoter ? 1_000 : 150 }
 
     /// Three fifths of the runs, for every number of hosts and every cluster version.
-    var modelsHostDisks: Bool { options.seed % 5 >= 2 && !options.wipesReadyHosts || options.stallsVoter }
+    var modelsHostDisks: Bool {
+        options.seed % 5 >= 2 && !options.wipesReadyHosts && !options.grows || options.stallsVoter
+    }
 
     private var largeHostTime: UInt64 { options.faultyTime + options.healingTime / 3 }
 

@@ -14,15 +14,17 @@ extension World {
 
     mutating func startHosts() throws {
         if let violation = InitSimulation.run(seed: options.seed) { try violate(violation) }
-        if !options.recoversHost { try scheduleBackups() }
+        if !options.recoversHost, !options.grows { try scheduleBackups() }
         managed.registry.settings.replaceAfterSeconds = 2
         managed.registry.nextGroupID = 1
         for number in 0..<options.hosts { _ = managed.registry.admit(addHost(zone: "z\(number % 3)").report) }
+        if options.grows { startGrowth() }
         managed.registry.assign(.controller, to: managed.machines[0].report.id, as: .initial)
         managed.machines[0].registry = managed.registry
         try createNodes(of: managed.registry)
         administrator.isJoined = true
         queue.schedule(.hosts { try $0.superviseHosts() }, at: 1)
+        if options.grows { return }
         if options.recoversHost { return scheduleHostLoss() }
         queue.schedule(
             .hosts { try $0.options.wipesReadyHosts ? $0.replaceNextHost() : $0.injectHostFault() }, at: 3_000)
@@ -85,8 +87,8 @@ extension World {
 
     private mutating func supervise(_ machine: ManagedHosts.Machine) throws -> HostReport {
         var report = machine.report
-        report.freeBytes = try measureDisk(of: machine)
-        guard let registry = machine.registry else { return report }
+        report.freeBytes = try measureSizedDisk(of: machine) ?? measureDisk(of: machine)
+        guard let registry = machine.registry.map(managed.moved.applied) else { return report }
         report.revision = registry.revision
         for name in machine.oldDirectories { report.replicas[name] = HostReport.Replica(.stopped, engine: "") }
         let assigned = registry.replicas(on: report.id)
@@ -126,8 +128,10 @@ extension World {
         switch step {
         case .start(let bootstraps):
             note(node, "starts on \(machine.report.id)")
+            if nodesByAddress[nodes[node].address] == node { nodesByAddress[nodes[node].address] = nil }
+            (nodes[node].address, nodes[node].heardAt) = (replica.address, [:])
             (managed.directories[node], nodesByAddress[replica.address]) = (nodes[node].incarnation, node)
-            let peers = bootstraps ? nil : registry[group: replica.gid]?.addresses
+            let peers = bootstraps ? nil : registry[group: replica.gid]?.replicas.filter(\.state.runs)
             do { try start(node, joining: peers) } catch let error as EngineError { try stop(node, error) }
         case .stop:
             try crash(node, powerFails: false)

@@ -27,7 +27,7 @@ extension World {
     }
 
     private mutating func readRegistry(
-        on node: Int, then: @escaping (inout World, HostRegistry, ShardMap) throws -> Void
+        on node: Int, then: @escaping (inout World, HostRegistry, HeldMap) throws -> Void
     ) {
         read(on: node) { world, result in
             guard case .success(let view) = result, let layout = world.nodes[node].layout,
@@ -37,7 +37,7 @@ extension World {
                 return world.store(world.managed.registry, on: node)
             }
             try world.observe(stored)
-            try then(&world, stored, map)
+            try then(&world, stored, HeldMap(map: map, hold: ControllerMachine.hold(layout: layout, in: view)))
         }
     }
 
@@ -53,16 +53,21 @@ extension World {
         try createNodes(of: stored)
     }
 
-    private mutating func runRound(_ stored: HostRegistry, _ map: ShardMap, _ reports: [HostReport], on node: Int)
+    private mutating func runRound(_ stored: HostRegistry, _ held: HeldMap, _ reports: [HostReport], on node: Int)
         throws
     {
+        let map = held.map
         var changed = stored
         for report in reports {
-            guard let machine = managed.machines.first(where: { $0.report.id == report.id }) else { continue }
+            guard let machine = managed.machines.first(where: { $0.report.id == report.id }),
+                machine.report.address == report.address
+            else { continue }
             if machine.registry.map(stored.supersedes) != false { machine.registry = stored }
             if changed.admit(report) != nil { try destroy(machine) }
         }
-        if let change = managed.changes.first {
+        if let change = managed.changes.first,
+            (try? managed.planners[node]?.planner.check(change, of: stored, now: now)) != nil
+        {
             try? changed.apply(change)
             if changed == stored { managed.changes.removeFirst() }
         }
@@ -70,13 +75,25 @@ extension World {
         let statuses = (managed.planners[node]?.planner.addresses(in: stored) ?? []).compactMap {
             status(at: $0, for: node)
         }
-        guard let plan = managed.planners[node]?.planner.plan(stored, map: map, statuses: statuses, now: now) else {
+        if managed.planners[node]?.planner.needsSizes(map, now: now) == true {
+            let responding = Set(statuses.map(\.gid)).subtracting([.controller])
+            let sizes = map.shardIDs.filter { responding.contains(map[$0].gid) }.map {
+                ($0, managed.shardBytes[$0] ?? 0)
+            }
+            managed.planners[node]?.planner.record(sizes: Dictionary(uniqueKeysWithValues: sizes), in: map, now: now)
+        }
+        guard
+            let plan = managed.planners[node]?.planner.plan(
+                stored, map: held, version: initialVersion, statuses: statuses, now: now)
+        else {
             return
         }
         for activity in plan.activities where !managed.activities.contains(activity) {
             note(node, "\(activity.subject): \(activity.text)")
         }
         managed.activities = plan.activities
+        if !map.moves.isEmpty || plan.registry.groups != stored.groups { managed.busyAt = now }
+        try checkMigrations(of: plan, in: map)
         try checkHealth(stored, map, statuses, on: node)
         try checkSpace(for: plan.registry, after: stored, statuses, on: node)
         for action in plan.actions {
@@ -85,13 +102,11 @@ extension World {
             queue.schedule(
                 .hosts { $0.perform(action) }, at: now + delay(!isCalm && chance(10) ? 5_000 : network.delayMax))
         }
-        if plan.registry != stored || !plan.leaving.isEmpty {
-            store(plan.registry, joining: plan.joining, leaving: plan.leaving, on: node)
-        }
+        if plan.changes(stored, map) { store(plan.registry, with: plan, on: node) }
     }
 
     private mutating func store(
-        _ changed: HostRegistry, joining: [GroupID: [String]] = [:], leaving: [GroupID] = [], on node: Int,
+        _ changed: HostRegistry, with plan: ReplicaPlan? = nil, on node: Int,
         then: Continuation<HostRegistry>? = nil
     ) {
         guard !isEnding else { return }
@@ -99,7 +114,8 @@ extension World {
         registry.revision += 1
         let record = HostsRecord(revision: registry.revision, document: bigEndianBytes(UInt64(managed.documents.count)))
         managed.documents.append(registry)
-        let command = ControllerCommand.storeHosts(record, joining: joining, leaving: leaving)
+        let command = ControllerCommand.storeHosts(
+            record, joining: plan?.joining ?? [:], leaving: plan?.leaving ?? [], placing: plan?.placement)
         propose(command.encoded(requestID: []), on: node) { [registry] world, result in
             try world.act(on: node) { $0.changed() }
             guard case .success(.controller(.map)) = result, let then else { return }
@@ -129,6 +145,7 @@ extension World {
             status.storageBytes = Self.replicaBytes
             status.isShortOfSpace = nodes[node].fullUntil > now
         }
+        if options.grows { describeSizedDisk(of: node, in: &status) }
         let marks = try? marks(node)
         if marks?.unverifiedAt != nil { status.alarms.append(.init(.unverifiedSnapshot, "")) }
         if marks?.quarantined.isEmpty != true { status.alarms.append(.init(.damagedShard, "")) }
@@ -144,13 +161,21 @@ extension World {
         switch action.kind {
         case .add(let id, let address):
             let node = nodes[groups[action.gid].nodes[Int(id)]]
-            guard node.isUp, !node.directory.hasJoined, core.membership[node.id] == nil else { return }
+            guard node.isUp, node.address == address, !node.directory.hasJoined, core.membership[node.id] == nil else {
+                return
+            }
             post(.change(.add(node.id, address: address, incarnation: node.incarnation)), to: leader)
         case .remove(let id):
             let remaining = core.membership.voters.filter { $0.rawValue != id }
             guard core.membership[ReplicaID(id)] != nil, 2 * remaining.count(where: core.isLive) > remaining.count
             else { return }
             post(.change(.remove(ReplicaID(id))), to: leader)
+        case .updateAddress(let id, let address):
+            guard let node = nodesByAddress[address].map({ nodes[$0] }), node.isUp,
+                core.membership[ReplicaID(id)]?.incarnation == node.incarnation
+            else { return }
+            post(.change(.replace(node.id, address: address, incarnation: node.incarnation)), to: leader)
+        case .compact(let address): return compact(at: address)
         case .transferLeadership(let id): return post(.transfer(ReplicaID(id)), to: leader)
         }
         note(leader, "\(action.kind)")

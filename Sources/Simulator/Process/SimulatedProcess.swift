@@ -39,9 +39,14 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
         log = Logger(label: node.name) { _ in handler }
         storage = SimulatedFiles(node, scheduler)
         raft = SimulatedRaft(node, shell, scheduler, world.options)
-        // With one shard, all requests are for the migrating one. Simulated clients are too slow for the pacer to notice.
+        // Simulated clients are too slow for the pacer to notice, so some runs report a saturated machine during faults.
+        let saturates = world.options.seed % 5 == 4 && world.options.plant == nil
         pacer = TransferPacer(limit: nil, scheduler) { [count = world.knobs.shardCount] in
-            (DurationHistogram(), DurationHistogram(), count == 1 ? [scheduler.now] : [], false)
+            let isCrowded = saturates && count > 1 && !scheduler.outbox.isCalm
+            let counts = [isCrowded ? scheduler.now : 0] + DurationHistogram().counts.dropFirst()
+            let requests = DurationHistogram(counts: counts, sumNanoseconds: 0) ?? DurationHistogram()
+            // With one shard, all requests are for the migrating one.
+            return (requests, DurationHistogram(), count == 1 ? [scheduler.now] : [], isCrowded)
         }
         exports = ExportStore(scheduler, pacer)
         transferSpace = TransferSpace(SimulatedSpace(node, scheduler, seed: world.options.seed), scheduler)
@@ -84,7 +89,7 @@ final class SimulatedProcess: ShardNode, @unchecked Sendable {
         if !isPrepared { throw KvError(.failedPrecondition, "cannot prepare for version \(version)") }
     }
 
-    func address(of member: Member) -> String { member.address }
+    func address(of member: Member) -> String { node.address(of: member) }
     func lastAddress(of peer: ReplicaID) -> String? { leaderAddress.isEmpty ? nil : leaderAddress }
     func unavailable() -> KvError { KvError(.unavailable, "the node is starting") }
     func beginReceiving(_ term: Term) -> UInt64? { node.core?.beginReceiving(term) }

@@ -111,8 +111,12 @@ extension World {
             guard let shard = map.shardIDs.randomElement(using: &random),
                 let gid = known.filter({ $0 != map.destination(shard) }).randomElement(using: &random)
             else { return nil }
+            // Its commands ignore disk space.
+            if options.grows {
+                return managed.shardBytes[shard] == 0 && chance(30) ? .move(shard: shard, to: gid) : nil
+            }
             return place(shard, at: gid, in: map)
-        case 47..<84 where isManaged: return nil
+        case 46 where options.grows, 47..<84 where isManaged: return nil
         case 46..<58: return open.count > 1 ? open.randomElement(using: &random).map { .leave([$0]) } : nil
         case 58..<84: return away.randomElement(using: &random).map { join([$0]) }
         default: return nextHold()

@@ -76,7 +76,7 @@ struct Knobs {
         completionDelayMax = pick([0, 0, 2, 20])
         controllers = pick([1, 1, 2, 3, 3, 4, 5])
         groups = isHot ? 2 : min(pick([1, 2, 2, 3, 3, 4]), max(1, options.groupsMax))
-        shardCount = isHot ? 1 : options.hosts > 10 ? options.hosts : pick([1, 2, 5])
+        shardCount = isHot ? 1 : options.grows ? 12 : options.hosts > 10 ? options.hosts : pick([1, 2, 5])
         clients = min(isHot ? 8 : pick([1, 2, 3, 4]), max(1, options.clientsMax))
         keys = isLong ? pick([10, 100, 1_000]) : isHot ? 40 : pick([1, 2, 4, 6])
         sessionLifetime = pick([1_200, 3_000, 20_000])

@@ -96,6 +96,7 @@ extension World {
         let members = groups[nodes[node].group].nodes
         guard let target = Int(exactly: message.to.rawValue), members.indices.contains(target) else { return }
         let to = members[target]
+        guard reaches(to, from: node) else { return }
         let (first, again) = arrivals(from: node, to: to, bytes: message.approximateBytes)
         guard let first else {
             note(node, "lose \(describe(message, of: nodes[node].group))")

@@ -41,11 +41,16 @@ extension World {
 
     /// Runs before each round of a replica.
     mutating func observeClocks(_ node: Int, _ shell: ReplicaShell) {
-        guard let version = (shell as? SimulatedReplica<GroupMachine>)?.machine.version else { return }
+        guard let replica = shell as? SimulatedReplica<GroupMachine> else { return }
+        let version = replica.machine.version
+        report.clockRestarts = max(report.clockRestarts, replica.machine.clockRestarts)
         let uncertainty: Milliseconds = now < expiries.uncertainUntil ? 3_600_000 : 0
+        let widensActivations = options.seed % 5 == 4 && options.plant == nil && version.supports(.shardClockRestarts)
         shell.driver.configuration.timing = { payload, measured in
             var time = measured
             time?.latest? += uncertainty
+            // As if a voter's clock were an hour behind when a shard arrives.
+            if widensActivations, case .activate? = try? GroupCommand(encoded: payload) { time?.earliest -= 3_600_000 }
             return GroupCommand.timed(payload, at: time, version: version)
         }
         guard shell.driver.core.isLeader else { return }

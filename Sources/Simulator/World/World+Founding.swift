@@ -70,7 +70,9 @@ extension World {
     func wall(_ node: Int) -> UInt64 { UInt64(Self.epoch + Int64(now) + nodes[node].clockOffset) }
 
     var controllerAddresses: [String] {
-        isManaged ? managed.registry.controllers : groups[.controller].nodes.map { nodes[$0].address }
+        isManaged
+            ? managed.moved.applied(to: managed.registry).controllers
+            : groups[.controller].nodes.map { nodes[$0].address }
     }
 
     /// A node's state, for the end of a trace.

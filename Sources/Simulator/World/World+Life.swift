@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaPipeline
+internal import FlotillaPlacement
 internal import FlotillaSharding
 internal import Keyspace
 internal import RaftLog
@@ -11,7 +12,7 @@ extension World {
     /// A process starts on what the node's disk holds.
     ///
     /// - Parameter peers: the nodes of its group, for a managed replica that must not bootstrap.
-    mutating func start(_ node: Int, joining peers: [String]? = nil) throws {
+    mutating func start(_ node: Int, joining peers: [ManagedReplica]? = nil) throws {
         let group = groups[nodes[node].group]
         try chooseBuild(node)
         nodes[node].life += 1
@@ -19,9 +20,10 @@ extension World {
         nodes[node].pausedUntil = 0
         var configuration = NodeCore.Configuration(
             id: nodes[node].id, incarnation: nodes[node].incarnation, gid: group.gid, address: nodes[node].address,
-            founders: peers ?? group.nodes.prefix(group.founders).map { nodes[$0].address },
+            founders: peers?.map(\.address) ?? group.nodes.prefix(group.founders).map { nodes[$0].address },
             controllers: group.isController ? [] : controllerAddresses, directory: nodes[node].name)
         configuration.joinsOnly = peers != nil
+        for peer in peers ?? [] { configuration.memberAddresses[ReplicaID(peer.id)] = peer.address }
         nodes[node].core = NodeCore(configuration)
         try nodes[node].disk.open()
         let engine = nodes[node].engine

@@ -63,6 +63,10 @@ extension World.Options: RunOptions {
             (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)
             return true
         }
+        if scenario == "growth" {
+            (hosts, grows, faultyTime, healingTime) = (1, true, 30_000, 55_000)
+            return true
+        }
         if scenario == "host-recovery" {
             (hosts, recoversHost, faultyTime, healingTime) = (3, true, 30_000, 40_000)
             return true

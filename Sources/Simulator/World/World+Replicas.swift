@@ -1,5 +1,6 @@
 internal import Engines
 internal import FlotillaSharding
+internal import FlotillaTransfer
 internal import Keyspace
 internal import RaftLog
 
@@ -25,6 +26,7 @@ extension World {
             try carryOut(effects, shell, node)
         }
         if shell.driver.core.hasLostEntries { return try stopOutdatedCopy(node) }
+        report.copyPauses = max(report.copyPauses, nodes[node].process?.pacer.pauseCount ?? 0)
         report.heldProposals += max(0, shell.held.count - held)
         // The group's own come in beside what clients have waiting.
         for case .proposal(let token?, .success) in shell.verdicts {

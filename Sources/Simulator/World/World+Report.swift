@@ -81,6 +81,14 @@ extension World {
         public var backupsExpired: Int = 0
         /// Client proposals that waited for a cutover.
         public var heldProposals: Int = 0
+        /// Each is the highest count of one process.
+        package var copyPauses: Int = 0
+        package var clockRestarts: Int = 0
+        /// Decisions of the planner. One that is not stored counts again.
+        package var movesBySize: Int = 0
+        package var groupsDissolved: Int = 0
+        package var compactions: Int = 0
+        package var hostsMoved: Int = 0
 
         /// Counts another run in.
         public mutating func add(_ other: Report) {
@@ -138,6 +146,12 @@ extension World {
             conversions += other.conversions
             backupsExpired += other.backupsExpired
             heldProposals += other.heldProposals
+            copyPauses += other.copyPauses
+            clockRestarts += other.clockRestarts
+            movesBySize += other.movesBySize
+            groupsDissolved += other.groupsDissolved
+            compactions += other.compactions
+            hostsMoved += other.hostsMoved
         }
 
         public var summary: String {
@@ -149,6 +163,7 @@ extension World {
                 + "\(madeUnreadable) shards unreadable, \(snapshotRepairs) repairs by snapshot, "
                 + "\(damaged) copies damaged, \(fromFellows) from fellow members, \(curbed) writes curbed, "
                 + "\(splitEntries) pages ended inside an entry, \(heldProposals) proposals held, "
+                + "\(copyPauses) copy pauses, \(clockRestarts) shard clock restarts, "
                 + "\(streamedExports) exports pinned (\(closedExports) closed for space), "
                 + "\(forced) moves ended by force (\(overruled) behind a decision), \(groupsLost) groups and \(writesLost) writes lost"
             let clients =
@@ -159,7 +174,9 @@ extension World {
                 + ", \(enginesAllowed) outside engines allowed and \(enginesRefused) refused"
             let hosts =
                 ", \(hostsLost) hosts and \(zonesLost) zones lost, \(replicasDeleted) replicas deleted, "
-                + "\(hostsFilled) hosts filled, \(conversions) conversions, \(backupsExpired) backups expired"
+                + "\(hostsFilled) hosts filled, \(conversions) conversions, \(backupsExpired) backups expired, "
+                + "\(movesBySize) moves by size, \(groupsDissolved) groups dissolved, \(compactions) compactions, "
+                + "\(hostsMoved) hosts moved"
             return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
                 + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")

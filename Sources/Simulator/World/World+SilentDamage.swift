@@ -54,7 +54,7 @@ extension World {
     /// Once in a run, in a group that keeps its other disks. Leaders and migrating shards are hit more often.
     mutating func injectSilentDamage(on node: Int) throws {
         // The group loses no host afterwards, so most runs with managed hosts go without.
-        if isManaged, options.seed % 3 != 1 || options.recoversHost { return }
+        if isManaged, options.seed % 3 != 1 || options.recoversHost || options.grows { return }
         guard silentDamage.victim == nil, !isCalm, !knobs.changesMembers, !knobs.losesData,
             faults < options.faultsMax,
             let shell = nodes[node].shell, chance(shell.driver.core.isLeader ? 10 : 2), canLoseDisk(node)

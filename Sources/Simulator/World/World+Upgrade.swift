@@ -19,7 +19,7 @@ extension World {
         if options.upgrades { return seed % 3 == 2 ? .v4 : early }
         let needsVersion4 = isManaged || options.watches || options.deletesInBulk
         if !needsVersion4, seed % 4 < 2 { return early }
-        return seed % 8 < 4 ? .newest : .v4
+        return seed % 8 < 4 || options.grows ? .newest : .v4
     }
 
     func writeInitialVersion(to layout: GroupLayout, in batch: inout WriteBatch) {

@@ -31,6 +31,8 @@ public struct World {
         var deletesInBulk: Bool = false
         /// A managed host's disk fills under a voter, beside unverified snapshots.
         var stallsVoter: Bool = false
+        /// The cluster starts with one host, and shards and disks have sizes.
+        var grows: Bool = false
         var wipesReadyHosts: Bool = false
         /// All managed hosts but one are lost, and that one is recovered by force.
         var recoversHost: Bool = false

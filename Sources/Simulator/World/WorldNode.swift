@@ -11,7 +11,9 @@ final class WorldNode {
     /// Of `World.groups`.
     let group: GroupID
     let id: ReplicaID
-    let address: String
+    var address: String
+    /// The addresses from which its peers have sent messages.
+    var heardAt: [ReplicaID: String] = [:]
     /// Of its directory: another disk is another life.
     var incarnation: Incarnation
     let name: String

@@ -17,8 +17,11 @@ package final class TransferPacer: Sendable {
 
     /// See `NodeStatus.transferredBytes`.
     package let transferredBytes: Atomic<UInt64> = Atomic(0)
+    private let pauses: Atomic<Int> = Atomic(0)
     let rebuild: Mutex<TransferProgress?> = Mutex(nil)
 
+    /// How often a copy has paused for clients.
+    package var pauseCount: Int { pauses.load(ordering: .relaxed) }
     package var rebuildProgress: NodeStatus.Rebuild? { rebuild.withLock { $0?.current } }
 
     private struct State {
@@ -82,7 +85,9 @@ package final class TransferPacer: Sendable {
     /// Call it before each batch of a serving shard.
     func yieldToClients() async throws {
         let delay = pace.copyDelay(atWallTime: runtime.wallTime)
-        if delay > 0 { try await runtime.sleep(delay) }
+        guard delay > 0 else { return }
+        pauses.add(1, ordering: .relaxed)
+        try await runtime.sleep(delay)
     }
 
     /// So many bytes have gone through. Returns when the next ones may.

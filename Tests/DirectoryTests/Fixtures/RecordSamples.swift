@@ -180,7 +180,11 @@ enum RecordSamples {
         weighed.pinned = [1]
         var urgent = ShardMap(number: 7, clusterID: [9], groups: [:], shards: [.init(gid: 0, epoch: 0)])
         urgent.movePriority = .high
-        return [("every-phase", map), ("weights-and-pins", weighed), ("high-priority", urgent)]
+        var placed = urgent
+        (placed.isPlacedBySize, placed.movedByOperator) = (true, [0])
+        return [
+            ("every-phase", map), ("weights-and-pins", weighed), ("high-priority", urgent), ("placed-by-size", placed),
+        ]
     }
 
     static let holds: [Named<MoveHold>] = [

@@ -76,7 +76,8 @@ final class TemporaryHost: RoundWorker {
             let options = plan.engineOptions.filter { EngineOption.isSupported($0, by: engine) }
             let flags = [
                 "start", "--exit-with-parent", "--engine=\(engine)", "--data-dir=\(directory)/data",
-                "--listen=\(address)", "--cache-size=\(plan.cacheMebibytes)",
+                // The controller takes 32 MiB.
+                "--listen=\(address)", "--cache-size=\(plan.cacheMebibytes + 32)",
             ]
             let (process, input) = try spawn(flags + options.map { "--engine-option=\($0)" }, as: "host")
             host = (process, input, address)

@@ -31,6 +31,8 @@ struct ConfigOutput: Encodable {
     var weights: [String: Double]
     /// Shards that balancing leaves where they are.
     var pinned: [ShardID]
+    /// Only on managed hosts.
+    var movedByOperator: [ShardID]?
     /// Groups that leave as soon as their last shard has moved away.
     var leaving: [GroupID]
     /// Moves are held.
@@ -48,6 +50,7 @@ struct ConfigOutput: Encodable {
         }
         movePriority = map.movePriority.name
         pinned = map.pinned.sorted()
+        movedByOperator = map.isPlacedBySize ? map.movedByOperator.sorted() : nil
         shards = map.shards.map(\.gid)
         leaving = map.groups.filter(\.value.isLeaving).keys.sorted()
         hold = held.hold.map { hold in
@@ -87,7 +90,9 @@ func configText(_ config: HeldMap) -> String {
                 return "  (\(phaseName(move.phase)): \(from) -> \(move.to), epoch \(move.epoch))"
             }
             ?? config.hold?.waiting[shard].map { "  (waits to move to group \($0))" } ?? ""
-        let pin = map.pinned.contains(shard) ? "  (pinned)" : ""
+        let pin =
+            map.pinned.contains(shard)
+            ? "  (pinned)" : map.movedByOperator.contains(shard) ? "  (moved by an operator)" : ""
         text += "shard \(shard): \(row.gid == .none ? "none" : "group \(row.gid)")\(pin)\(move)\n"
     }
     return text

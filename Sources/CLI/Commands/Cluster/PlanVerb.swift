@@ -41,6 +41,7 @@ extension ControllerVerb {
                     throw ClientError(error)
                 }
             }
+            if map.isPlacedBySize { note("this plan counts shards; managed hosts place shards with data by size") }
             if cluster.format == .json {
                 try writeJSON(PlanOutput(plan, config: map.number))
             } else {

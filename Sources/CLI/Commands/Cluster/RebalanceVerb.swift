@@ -2,6 +2,8 @@ import ArgumentParser
 import Client
 import FlotillaClientCommands
 import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
 import FlotillaSharding
 internal import Keyspace
 
@@ -12,8 +14,8 @@ extension ControllerVerb {
             abstract: "Balance groups by shard count, data size or request rate.",
             discussion: """
                 Migrates the largest shards first and waits for completion. Pinned shards stay. If interrupted, \
-                running migrations finish and no new ones start. The next join or leave balances by shard count \
-                again.
+                running migrations finish and no new ones start. On hand-run nodes, the next join or leave \
+                balances by shard count again. Managed hosts balance by bytes on their own.
 
                 Example:
                   flotilla controller rebalance --by bytes --dry-run
@@ -47,6 +49,8 @@ extension ControllerVerb {
                 return try cluster.format == .json ? writeJSON(plan) : StandardOutput.write(plan.text)
             }
             let moved = try await carryOut(plan, held, client)
+            // Automatic placement has the same goal, so it may move these shards again.
+            if by == .bytes, held.map.isPlacedBySize, !moved.isEmpty { _ = try await client.unpin(moved.map(\.shard)) }
             let isWhole = moved.count == plan.moves.count
             if cluster.format == .json {
                 try confirmJSON(plan.only(moved))
@@ -78,7 +82,9 @@ extension ControllerVerb {
                 return RebalanceOutput(
                     map, moves, by, sizes: Dictionary(uniqueKeysWithValues: map.shardIDs.map { ($0, 1) }))
             case .bytes:
-                return output(map, ShardSizes.bytes(in: map, try await look(map)))
+                let nodes = try await look(map)
+                let disks = try await cluster.makeController().hosts().map { HostDisks($0.registry, nodes) }
+                return output(map, ShardSizes.bytes(in: map, nodes), on: disks)
             case .load:
                 let sizes = ShardSizes.requests(between: first, and: try await look(map))
                 let sum = sizes.values.reduce(UInt64(0)) { $0 &+ $1 }
@@ -90,8 +96,19 @@ extension ControllerVerb {
             }
         }
 
-        private func output(_ map: ShardMap, _ sizes: [ShardID: UInt64]) -> RebalanceOutput {
-            RebalanceOutput(map, LoadPlan(map, sizes: sizes, within: Double(within) / 100).moves, by, sizes: sizes)
+        private func output(_ map: ShardMap, _ sizes: [ShardID: UInt64], on disks: HostDisks? = nil) -> RebalanceOutput
+        {
+            var shortage: String?
+            func allows(_ move: PlannedMove, after earlier: [PlannedMove]) -> Bool {
+                guard disks?.keepsFaultTolerance(move) != false else { return false }
+                guard let reason = disks?.shortage(for: move, after: earlier, sizes: sizes) else { return true }
+                shortage = reason
+                return false
+            }
+            let plan = LoadPlan(
+                map, sizes: sizes, within: Double(within) / 100, layout: disks?.layout(for: map), allows: allows)
+            if let shortage { note("some migrations do not fit: \(shortage)") }
+            return RebalanceOutput(map, plan.moves, by, sizes: sizes)
         }
 
         /// What every node says. A group of which nobody answers would look empty, and be filled.

@@ -75,6 +75,8 @@ struct ServeArguments: ParsableArguments {
     /// Set by `flotilla start`, which reads the reason for a failure from standard output.
     @Flag(help: .hidden) var managed: Bool = false
     @Option(help: .hidden) var joiningAddress: String?
+    @Option(help: .hidden) var memberId: [UInt64] = []
+    @Option(help: .hidden) var memoryShare: Int?
 
     var addresses: [String] { commaList(cluster) }
 
@@ -109,6 +111,9 @@ struct ServeArguments: ParsableArguments {
         }
         if let httpPort { try require("--http-port", httpPort, in: ArgumentLimits.port) }
         if let memoryBudget { try require("--memory-budget", memoryBudget, in: ServeOptions.memoryBudgetRange) }
+        if let memoryShare {
+            try require("--memory-share", memoryShare, in: 1...ServeOptions.memoryBudgetRange.upperBound)
+        }
         if let moveRate { try require("--move-rate", moveRate, in: ServeOptions.moveRateRange) }
         try require("--nodes-per-host", nodesPerHost, in: 1...1_024)
         try sizing.check(for: engine, nodesPerHost: nodesPerHost)
@@ -117,10 +122,12 @@ struct ServeArguments: ParsableArguments {
     /// Sets the log format and the Raft timeouts, and loads the node's certificates.
     func complete(_ options: inout ServeOptions) throws {
         ServerLog.use(logFormat)
-        options.joiningAddress = joiningAddress
+        (options.joiningAddress, options.memberIDs, options.memoryShareMebibytes) = (
+            joiningAddress, memberId, memoryShare
+        )
         if managed, !options.isController { options.diskShares = nodesPerHost }
         try sizing.apply(to: &options, nodesPerHost: nodesPerHost)
-        sizing.warnIfCacheExceedsMemory(nodesPerHost: nodesPerHost)
+        sizing.warnIfCacheExceedsMemory(nodesPerHost: managed ? 1 : nodesPerHost)
         (options.heartbeatInterval, options.electionTimeout) = (heartbeatInterval, electionTimeout)
         let log: SecurityLog = SecurityLog(level: logger.logLevel)
         options.securityLog = log

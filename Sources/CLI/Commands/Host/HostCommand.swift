@@ -10,20 +10,30 @@ import FlotillaServer
 
 struct HostCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "host", abstract: "List, drain, remove and recover hosts, and pause automatic placement.",
+        commandName: "host", abstract: "List, drain, remove and recover hosts, and control automatic placement.",
         subcommands: [
-            List.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self, ConvertReplica.self,
+            List.self, Configure.self, Drain.self, Remove.self, Pause.self, Resume.self, HostRecoverCommand.self,
+            ConvertReplica.self,
         ])
 
     struct Target: ParsableArguments {
         @Argument(help: "The host's address, name or ID.") var host: String
         @Flag(help: "Wait until the host has no replicas.") var wait: Bool = false
+        @Flag(help: "Let the host have replicas again.") var cancel: Bool = false
         @OptionGroup var cluster: ClusterOptions
+
+        func validate() throws { if cancel, wait { throw ValidationError("Give --cancel or --wait, not both.") } }
 
         func submit(_ change: HostChange) async throws {
             // A removed host stops, so the wait keeps the client that has found the controller.
             let controller = cluster.makeController()
-            let registry = try await controller.change(change)
+            let registry = try await controller.change(cancel ? .undrain(host: host) : change)
+            let (active, replicas) = (registry.hosts.count { $0.state == .active }, registry.settings.replicas)
+            if !cancel, active < replicas {
+                note(
+                    "\(active) hosts cannot hold \(replicas) replicas, so this waits; add a host, lower the count with "
+                        + "`flotilla host set --replicas`, or repeat the command with --cancel")
+            }
             if wait {
                 let id = try registry.host(named: host).id
                 _ = try await PlacementWaiter(cluster, controller).wait {
@@ -51,26 +61,52 @@ struct HostCommand: AsyncParsableCommand {
         }
     }
 
+    struct Configure: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            commandName: "set", abstract: "Change the replica count or the replacement delay while the cluster serves.",
+            discussion: "Example: flotilla host set --replicas 3 --wait")
+
+        @Option(help: "Replicas of each group and of the controller, 1 to 7.") var replicas: Int?
+        @Option(help: "Seconds after which a dead host's replicas are rebuilt.") var replaceAfter: Int?
+        @Flag(help: "Confirm a lower replica count.") var force: Bool = false
+        @Flag(help: "Wait until placement is complete.") var wait: Bool = false
+        @OptionGroup var cluster: ClusterOptions
+
+        func validate() throws {
+            if replicas == nil, replaceAfter == nil { throw ValidationError("Give --replicas or --replace-after.") }
+            if let replicas { try require("--replicas", replicas, in: HostRegistry.Settings.replicasRange) }
+            if let replaceAfter {
+                try require("--replace-after", replaceAfter, in: HostRegistry.Settings.replaceAfterRange, "seconds")
+            }
+        }
+
+        func run() async throws {
+            let change = HostChange.configure(replicas: replicas, replaceAfterSeconds: replaceAfter, mayLower: force)
+            // Balancing may wait for disk space although every group has its replicas.
+            try await cluster.submit(change, waits: wait) { listing in
+                listing.overview.ready && listing.overview.activities.allSatisfy(\.waiting)
+                    && listing.registry.groups.allSatisfy {
+                        !$0.isJoined || $0.addresses.count == listing.registry.settings.replicas
+                    }
+            }
+        }
+    }
+
     struct Drain: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "drain", abstract: "Move all replicas off a host without lowering fault tolerance.")
 
         @OptionGroup var target: Target
-        @Flag(help: "Let the host have replicas again.") var cancel: Bool = false
 
-        func validate() throws {
-            if cancel, target.wait { throw ValidationError("Give --cancel or --wait, not both.") }
-        }
-
-        func run() async throws {
-            try await target.submit(cancel ? .undrain(host: target.host) : .drain(host: target.host))
-        }
+        func run() async throws { try await target.submit(.drain(host: target.host)) }
     }
 
     struct Remove: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "remove", abstract: "Remove a host permanently, after moving or rebuilding its replicas.",
-            discussion: "A dead host's replicas are rebuilt at once. A running host stops when it is empty.")
+            discussion:
+                "A dead host's replicas are rebuilt at once. A running host stops when it is empty; until then, --cancel keeps it."
+        )
 
         @OptionGroup var target: Target
 
@@ -83,7 +119,7 @@ struct HostCommand: AsyncParsableCommand {
 
         @OptionGroup var cluster: ClusterOptions
 
-        func run() async throws { try await cluster.confirm(cluster.makeController().change(HostChange.pause)) }
+        func run() async throws { try await cluster.submit(.pause, waits: false) }
     }
 
     struct Resume: AsyncParsableCommand {
@@ -93,11 +129,7 @@ struct HostCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
         @Flag(help: "Wait until placement is complete.") var wait: Bool = false
 
-        func run() async throws {
-            let registry = try await cluster.makeController().change(HostChange.resume)
-            if wait { _ = try await PlacementWaiter(cluster).wait { $0.overview.activities.isEmpty } }
-            try cluster.confirm(registry)
-        }
+        func run() async throws { try await cluster.submit(.resume, waits: wait) }
     }
 
     /// A child process of `flotilla start`.
@@ -133,6 +165,14 @@ struct HostCommand: AsyncParsableCommand {
 }
 
 extension ClusterOptions {
+    fileprivate func submit(_ change: HostChange, waits: Bool, orUntil isDone: (HostListing) -> Bool = { _ in false })
+        async throws
+    {
+        let registry = try await makeController().change(change)
+        if waits { _ = try await PlacementWaiter(self).wait { $0.overview.activities.isEmpty || isDone($0) } }
+        try confirm(registry)
+    }
+
     fileprivate func confirm(_ registry: HostRegistry) throws {
         try format == .json ? confirmJSON(["revision": registry.revision]) : StandardOutput.confirm("OK")
     }

@@ -30,6 +30,8 @@ struct StartCommand: AsyncParsableCommand {
     @Option(help: "The name or IP address at which others reach this host (default: the one in --listen).")
     var advertise: String?
     @Option(help: "The addresses of some hosts of the cluster, HOST:PORT,… It may include this host.") var join: String?
+    @Option(help: "The hosts that have kept their directories at new addresses, OLD=NEW,… Give it to every host.")
+    var moved: String?
     @Option(help: "The host's failure domain. A group's replicas are spread over zones.") var zone: String?
     @Option(help: "\(EngineName.choices) (default: the directory's engine, or \(EngineName.default)).") var engine:
         EngineName?
@@ -63,6 +65,7 @@ struct StartCommand: AsyncParsableCommand {
         if address.port != endpoint.port { throw ValidationError("--advertise must have the port of --listen.") }
         if let problem = ManagedHost.problem(address: "\(address)", zone: zone ?? "") { throw ValidationError(problem) }
         if let join { _ = try addressList(join, "--join") }
+        _ = try addressChanges()
         if dataDir.isEmpty { throw ValidationError("--data-dir names no directory.") }
         if engine == nil, convert || !tuning.engineOption.isEmpty {
             throw ValidationError("\(convert ? "--convert" : "--engine-option") needs --engine.")
@@ -75,6 +78,10 @@ struct StartCommand: AsyncParsableCommand {
         }
         if ports.redis == ports.http { throw ValidationError("--resp-port and --http-port must differ.") }
         _ = try asGroupNode()
+    }
+
+    private func addressChanges() throws -> AddressChanges {
+        do { return try AddressChanges(commaList(moved ?? "")) } catch { throw ValidationError(error.message + ".") }
     }
 
     private var nodeFlags: [String] {
@@ -98,23 +105,26 @@ struct StartCommand: AsyncParsableCommand {
     }
 
     private func hostOptions(_ node: GroupVerb.Serve) throws -> HostOptions {
+        let defaults = ServeOptions.defaultMemory
+        let memory = HostMemory(
+            cache: tuning.cacheSize ?? defaults.cache, budget: tuning.memoryBudget ?? 2 * defaults.budget)
         var gateway = ServeOptions(
             id: 0, gid: .controller, cluster: ["\(address)"], controllers: [], directory: dataDir,
             engine: engine ?? .default, listen: "\(bound)", httpPort: ports.http,
-            memoryBudgetMebibytes: tuning.memoryBudget.map { max($0 / 2, ServeOptions.memoryBudgetRange.lowerBound) })
+            memoryBudgetMebibytes: memory.gatewayBudget)
         try node.resp.complete(&gateway)
         gateway.restartProblem = try RestartCheck(self).problem
         try node.serve.complete(&gateway)
-        var options = HostOptions(gateway: gateway)
+        var options = HostOptions(gateway: gateway, memory: memory)
         (options.join, options.zone) = (commaList(join ?? ""), zone ?? "")
         (options.engine, options.converts) = (engine, convert)
         options.initializesItself = join == nil && address.isLoopback
-        (options.cacheSize, options.memoryBudget) = (tuning.cacheSize, tuning.memoryBudget)
+        options.moved = try addressChanges()
         if options.gateway.clientSecurity.usesTLS, let files = tls.files, let own = files.own {
             options.clientFlags = ["--tls-ca=\(files.ca)", "--tls-cert=\(own.certificate)", "--tls-key=\(own.key)"]
         }
         (options.nodeFlags, options.groupFlags) = (nodeFlags, tuning.groupFlags)
-        (options.engineFlags, options.redisFlags) = (tuning.engineFlags, tuning.redisFlags)
+        (options.engineOptions, options.redisFlags) = (tuning.engineOption, tuning.redisFlags)
         return options
     }
 

@@ -37,6 +37,7 @@ struct UpgradeOutput: Encodable {
         .scriptTimes: "scripts that commit while many keys expire",
         .writeAllowances: "exact admission of writes on a nearly full disk",
         .shardClockRestarts: "timely expiry in shards that migrated while clocks disagreed",
+        .placementBySize: "placement of shards by size and free disk space",
     ]
 
     var state: State

@@ -584,6 +584,18 @@ public nonisolated struct Flotilla_V1_Config: @unchecked Sendable {
     set {_uniqueStorage()._notifications = newValue}
   }
 
+  /// Managed hosts place the shards by size, so join, leave and weight do not balance them by count.
+  public var placedBySize: Bool {
+    get {_storage._placedBySize}
+    set {_uniqueStorage()._placedBySize = newValue}
+  }
+
+  /// Shards that placement by size leaves where an operator has moved them.
+  public var movedByOperator: [UInt32] {
+    get {_storage._movedByOperator}
+    set {_uniqueStorage()._movedByOperator = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1401,7 +1413,7 @@ nonisolated extension Flotilla_V1_MoveHold: SwiftProtobuf.Message, SwiftProtobuf
 
 nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Config"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0\u{3}move_priority\0\u{1}notifications\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}shard_count\0\u{1}groups\0\u{1}shards\0\u{1}epochs\0\u{1}moves\0\u{3}cluster_id\0\u{1}hold\0\u{1}blank\0\u{1}pinned\0\u{3}changed_at_ms\0\u{3}reset_epochs\0\u{3}move_priority\0\u{1}notifications\0\u{3}placed_by_size\0\u{3}moved_by_operator\0")
 
   fileprivate class _StorageClass {
     var _number: UInt64 = 0
@@ -1418,6 +1430,8 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
     var _resetEpochs: Dictionary<UInt32,UInt64> = [:]
     var _movePriority: Flotilla_V1_MovePriority = .unspecified
     var _notifications: UInt32 = 0
+    var _placedBySize: Bool = false
+    var _movedByOperator: [UInt32] = []
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1442,6 +1456,8 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
       _resetEpochs = source._resetEpochs
       _movePriority = source._movePriority
       _notifications = source._notifications
+      _placedBySize = source._placedBySize
+      _movedByOperator = source._movedByOperator
     }
   }
 
@@ -1474,6 +1490,8 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
         case 12: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufUInt32,SwiftProtobuf.ProtobufUInt64>.self, value: &_storage._resetEpochs) }()
         case 13: try { try decoder.decodeSingularEnumField(value: &_storage._movePriority) }()
         case 14: try { try decoder.decodeSingularUInt32Field(value: &_storage._notifications) }()
+        case 15: try { try decoder.decodeSingularBoolField(value: &_storage._placedBySize) }()
+        case 16: try { try decoder.decodeRepeatedUInt32Field(value: &_storage._movedByOperator) }()
         default: break
         }
       }
@@ -1528,6 +1546,12 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
       if _storage._notifications != 0 {
         try visitor.visitSingularUInt32Field(value: _storage._notifications, fieldNumber: 14)
       }
+      if _storage._placedBySize != false {
+        try visitor.visitSingularBoolField(value: _storage._placedBySize, fieldNumber: 15)
+      }
+      if !_storage._movedByOperator.isEmpty {
+        try visitor.visitPackedUInt32Field(value: _storage._movedByOperator, fieldNumber: 16)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1551,6 +1575,8 @@ nonisolated extension Flotilla_V1_Config: SwiftProtobuf.Message, SwiftProtobuf._
         if _storage._resetEpochs != rhs_storage._resetEpochs {return false}
         if _storage._movePriority != rhs_storage._movePriority {return false}
         if _storage._notifications != rhs_storage._notifications {return false}
+        if _storage._placedBySize != rhs_storage._placedBySize {return false}
+        if _storage._movedByOperator != rhs_storage._movedByOperator {return false}
         return true
       }
       if !storagesAreEqual {return false}

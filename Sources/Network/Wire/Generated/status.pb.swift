@@ -633,6 +633,18 @@ public nonisolated struct Flotilla_V1_NodeStatus: @unchecked Sendable {
   /// Clears the value of `rebuild`. Subsequent reads from it will return its default value.
   public mutating func clearRebuild() {_uniqueStorage()._rebuild = nil}
 
+  /// The free disk space that its engine needs for writes. 0 before release 0.4.0.
+  public var headroomBytes: UInt64 {
+    get {_storage._headroomBytes}
+    set {_uniqueStorage()._headroomBytes = newValue}
+  }
+
+  /// A requested compaction is running.
+  public var compacting: Bool {
+    get {_storage._compacting}
+    set {_uniqueStorage()._compacting = newValue}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1457,7 +1469,7 @@ nonisolated extension Flotilla_V1_NodeStatusRequest: SwiftProtobuf.Message, Swif
 
 nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}gid\0\u{1}id\0\u{1}address\0\u{1}role\0\u{1}term\0\u{3}commit_index\0\u{3}last_applied\0\u{3}first_index\0\u{3}last_index\0\u{3}leader_id\0\u{3}leader_address\0\u{3}storage_bytes\0\u{1}engine\0\u{1}version\0\u{1}config\0\u{3}snapshots_installed\0\u{3}snapshots_sent\0\u{1}shards\0\u{1}members\0\u{3}cluster_id\0\u{1}condition\0\u{3}log_time_ms\0\u{1}metrics\0\u{3}http_address\0\u{3}storage_capacity\0\u{3}storage_free\0\u{3}file_system\0\u{3}reusable_bytes\0\u{3}short_of_space\0\u{3}started_ms\0\u{1}transfers\0\u{3}clock_ahead_ms\0\u{1}arrivals\0\u{1}arrived\0\u{3}resp_address\0\u{3}hot_keys\0\u{1}redis\0\u{3}condition_reason\0\u{1}versions\0\u{1}alarms\0\u{4}\u{14}consistency_checks\0\u{3}consistency_mismatches\0\u{3}consistency_repairs\0\u{4}\u{8}controller_unreachable\0\u{3}balances_leaders\0\u{3}certificate_warning\0\u{3}restart_problem\0\u{3}copy_steps\0\u{3}transferred_bytes\0\u{3}refuses_writes\0\u{1}rebuild\0\u{3}headroom_bytes\0\u{1}compacting\0")
 
   fileprivate class _StorageClass {
     var _gid: UInt64 = 0
@@ -1511,6 +1523,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
     var _transferredBytes: UInt64 = 0
     var _refusesWrites: Bool = false
     var _rebuild: Flotilla_V1_RebuildProgress? = nil
+    var _headroomBytes: UInt64 = 0
+    var _compacting: Bool = false
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1572,6 +1586,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       _transferredBytes = source._transferredBytes
       _refusesWrites = source._refusesWrites
       _rebuild = source._rebuild
+      _headroomBytes = source._headroomBytes
+      _compacting = source._compacting
     }
   }
 
@@ -1641,6 +1657,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         case 75: try { try decoder.decodeSingularUInt64Field(value: &_storage._transferredBytes) }()
         case 76: try { try decoder.decodeSingularBoolField(value: &_storage._refusesWrites) }()
         case 77: try { try decoder.decodeSingularMessageField(value: &_storage._rebuild) }()
+        case 78: try { try decoder.decodeSingularUInt64Field(value: &_storage._headroomBytes) }()
+        case 79: try { try decoder.decodeSingularBoolField(value: &_storage._compacting) }()
         default: break
         }
       }
@@ -1806,6 +1824,12 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
       try { if let v = _storage._rebuild {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 77)
       } }()
+      if _storage._headroomBytes != 0 {
+        try visitor.visitSingularUInt64Field(value: _storage._headroomBytes, fieldNumber: 78)
+      }
+      if _storage._compacting != false {
+        try visitor.visitSingularBoolField(value: _storage._compacting, fieldNumber: 79)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1866,6 +1890,8 @@ nonisolated extension Flotilla_V1_NodeStatus: SwiftProtobuf.Message, SwiftProtob
         if _storage._transferredBytes != rhs_storage._transferredBytes {return false}
         if _storage._refusesWrites != rhs_storage._refusesWrites {return false}
         if _storage._rebuild != rhs_storage._rebuild {return false}
+        if _storage._headroomBytes != rhs_storage._headroomBytes {return false}
+        if _storage._compacting != rhs_storage._compacting {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -35,6 +35,8 @@ extension HeldMap {
         for (shard, epoch) in wire.resetEpochs where Int(shard) < count { map.resetEpochs[ShardID(shard)] = epoch }
         map.movePriority = MovePriority(wire.movePriority) ?? .normal
         map.notifications = NotificationFlags(rawValue: wire.notifications)
+        map.isPlacedBySize = wire.placedBySize
+        map.movedByOperator = Set(wire.movedByOperator.lazy.map { ShardID($0) }.filter { $0.index < count })
         var hold: MoveHold?
         if wire.hasHold {
             map.isBalancePending = wire.hold.balanceWaits
@@ -86,6 +88,8 @@ extension HeldMap {
         }
         if map.movePriority != .normal { wire.movePriority = map.movePriority.wire }
         wire.notifications = map.notifications.rawValue
+        wire.placedBySize = map.isPlacedBySize
+        wire.movedByOperator = map.movedByOperator.sorted().map(\.rawValue)
         if let changedAt { wire.changedAtMs = changedAt }
         guard let hold else { return wire }
         wire.hold.id = Data(hold.id)

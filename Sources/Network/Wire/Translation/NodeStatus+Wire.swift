@@ -21,6 +21,7 @@ extension NodeStatus {
         (engine, version) = (wire.engine, wire.version)
         (isControllerUnreachable, balancesLeaders) = (wire.controllerUnreachable, wire.balancesLeaders)
         transferredBytes = wire.transferredBytes
+        (headroomBytes, isCompacting) = (wire.headroomBytes, wire.compacting)
         refusesWrites = wire.refusesWrites
         certificateWarning = wire.certificateWarning.isEmpty ? nil : wire.certificateWarning
         if wire.hasVersions { versions = Versions(wire.versions) }
@@ -103,6 +104,7 @@ extension NodeStatus {
         (wire.engine, wire.version) = (engine, version)
         (wire.controllerUnreachable, wire.balancesLeaders) = (isControllerUnreachable, balancesLeaders)
         wire.transferredBytes = transferredBytes
+        (wire.headroomBytes, wire.compacting) = (headroomBytes, isCompacting)
         if let rebuild {
             (wire.rebuild.copiedBytes, wire.rebuild.totalBytes) = (rebuild.copiedBytes, rebuild.totalBytes)
             wire.rebuild.bytesPerSecond = rebuild.bytesPerSecond

@@ -36,6 +36,8 @@ package struct ControllerHandle: Sendable {
         return status.term
     }
 
+    package func activeVersion() throws -> ClusterVersion { try node.activeVersion() }
+
     /// A linearizable read.
     package func read() async throws -> (hosts: HostsRecord?, held: HeldMap) {
         try await node.read(isUrgent: false) { [layout = node.layout] view in
@@ -48,9 +50,11 @@ package struct ControllerHandle: Sendable {
     }
 
     /// Throws `busy` if the record does not follow the stored revision.
-    package func store(_ record: HostsRecord, joining: [GroupID: [String]], leaving: [GroupID]) async throws {
-        try VersionGate.checkFeature(.managedHosts, active: node.activeVersion())
-        _ = try await service.execute(.storeHosts(record, joining: joining, leaving: leaving), Data())
+    package func store(
+        _ record: HostsRecord, joining: [GroupID: [String]], leaving: [GroupID], placing: ShardPlacement?
+    ) async throws {
+        try VersionGate.checkFeature(placing == nil ? .managedHosts : .placementBySize, active: node.activeVersion())
+        _ = try await service.execute(.storeHosts(record, joining: joining, leaving: leaving, placing: placing), Data())
     }
 
     /// Call it only for a cluster without nodes of an earlier release.
@@ -58,8 +62,10 @@ package struct ControllerHandle: Sendable {
         try await activator.activate(ClusterFeature.managedHosts.version)
     }
 
-    /// A brief status; `nil` unless a node of this cluster responds within 1 s.
-    package func status(of address: String) async -> NodeStatus? {
-        await node.statusCalls.status(of: address, isBrief: true).flatMap { $0.clusterID == node.clusterID ? $0 : nil }
+    /// Returns `nil` unless a node of this cluster responds within 1 s.
+    package func status(of address: String, isBrief: Bool) async -> NodeStatus? {
+        await node.statusCalls.status(of: address, isBrief: isBrief).flatMap {
+            $0.clusterID == node.clusterID ? $0 : nil
+        }
     }
 }

@@ -41,6 +41,8 @@ struct GroupView: Sendable {
         }
     }
 
+    var dataBytes: UInt64 { leader.storageBytes - min(leader.storageBytes, leader.reusableBytes) }
+
     subscript(id: UInt64) -> Member? { members.first { $0.id == id } }
 
     /// A removed or stalled replica finishes no check, so its mismatch alarm would outlast the dispute.

@@ -1,6 +1,7 @@
+internal import FlotillaSharding
 internal import Keyspace
 
-/// Creates and removes shard groups. The shard map balances shards over the groups that have joined.
+/// Creates and removes shard groups.
 extension PlanningRound {
     /// While every host stores every key, more groups would only split the caches and the write batches.
     private func groupCount(forHosts count: Int) -> Int { count <= wanted ? 1 : min(count, map.shardCount) }
@@ -24,7 +25,8 @@ extension PlanningRound {
             if group.isJoined { return false }
         } else if !group.isJoined {
             let failed = group.replicas.filter { $0.state == .initial && report(of: $0)?.condition == .failed }
-            let isUnneeded = !map.groups.isEmpty && usableHosts.count < wanted && areHostsSettled
+            let isSurplus = map.openGroups.count >= groupsMax && lacksHost(group)
+            let isUnneeded = !map.groups.isEmpty && (usableHosts.count < wanted || isSurplus) && areHostsSettled
             guard hasTimedOut(group) || !failed.isEmpty || isUnneeded else { return false }
             failedHosts += failed.compactMap(\.host)
             // A force-recovered controller may have missed the join, so the directories are set aside.
@@ -46,41 +48,73 @@ extension PlanningRound {
         let open = groups.filter { $0.isJoined && map.groups[$0.gid]?.isLeaving == false }
         let serving = open.filter { !isVacant($0) }
         let forming = groups.filter { !$0.isJoined }
-        guard forming.isEmpty else {
-            join(forming)
-            return true
-        }
+        if join(forming) { return true }
         let missing = groupCount(forHosts: usableHosts.count) - serving.count
-        if missing > 0 { return create(missing, isFirst: serving.isEmpty) }
-        // Twice the usual number is tolerated, so that replacing a host migrates no shard back and forth.
-        let limit = 2 * max(wanted, registry.hosts.count { $0.state == .active })
+        // Before cluster version 5, a join migrates shards whether or not they fit.
+        let mayCreate = serving.isEmpty || plan.placement != nil || groupsWithData.isEmpty
+        if missing > 0, forming.isEmpty, mayCreate, create(missing, isFirst: serving.isEmpty) { return true }
         let pinned = Set(map.pinned.map(map.destination))
-        let surplus = open.filter(isVacant) + serving.filter { map.groups[$0.gid]?.weight != .zero }.dropFirst(limit)
-        plan.leaving = surplus.map(\.gid).filter { !pinned.contains($0) }
+        plan.leaving = open.filter(isVacant).map(\.gid).filter { !pinned.contains($0) && !serving.isEmpty }
         for gid in plan.leaving { note("group \(gid)", "leaving the shard map") }
         return !plan.leaving.isEmpty || !map.moves.isEmpty
     }
 
-    /// New groups join together, so that each shard migrates once.
-    private mutating func join(_ groups: [ManagedGroup]) {
+    private var groupsMax: Int { groupCount(forHosts: expectedHosts.count) }
+
+    /// The groups to dissolve, the cheapest first. A group with a pinned shard or a weight is the operator's choice.
+    var surplusGroups: [GroupID] {
+        let (open, limit) = (map.openGroups.filter { registry[group: $0] != nil }, groupsMax)
+        guard open.count > limit, !hasAdoptedGroupNodes else { return [] }
+        let (pinned, chosen) = (Set(map.pinned.map(map.destination)), Set(map.movedByOperator.map(map.destination)))
+        func cost(_ gid: GroupID) -> (Int, Double, Double, UInt64) {
+            let bytes = groupsWithData.contains(gid) ? groupBytes[gid, default: 0] : 0
+            return (limit > 1 && chosen.contains(gid) ? 1 : 0, bytes, shardCounts[gid, default: 0], ~gid.rawValue)
+        }
+        let candidates = open.filter { !pinned.contains($0) && map.groups[$0]?.weight == .one }
+        return Array(candidates.sorted { cost($0) < cost($1) }.prefix(open.count - limit))
+    }
+
+    /// New groups join together, so that each shard migrates once. Returns false if all of them lack a host.
+    private mutating func join(_ forming: [ManagedGroup]) -> Bool {
+        let groups = forming.filter { !lacksHost($0) }
         let ready = groups.filter { group in
             planner.views[group.gid]?.healthy(group.members).count ?? 0 >= wanted && group.addresses.count == wanted
         }
         for group in ready { note(group.name, "joining the shard map with the other new groups") }
-        guard ready.count == groups.count else { return }
+        guard ready.count == groups.count else { return true }
         for group in groups {
             plan.joining[group.gid] = group.addresses
             plan.registry[group: group.gid]?.isJoined = true
         }
+        return !groups.isEmpty
     }
 
-    private mutating func create(_ count: Int, isFirst: Bool) -> Bool {
+    private func lacksHost(_ group: ManagedGroup) -> Bool {
+        group.staying == group.members && group.members.count < wanted && bestHost(for: group, replacing: nil) == nil
+    }
+
+    /// How many of these new groups have space for all their replicas.
+    private mutating func fitting(_ count: Int) -> Int {
+        let slots = usableHosts.map { host in
+            let free = disks[host.id].map { min(max(0, $0.spare / $0.overhead), Double(count)) } ?? 0
+            return (count: fullHosts.contains(host.id) ? 0 : Int(free), address: host.address)
+        }
+        let fitting = (1...count).last { groups in slots.reduce(0) { $0 + min($1.count, groups) } >= groups * wanted }
+        if fitting == nil, let address = slots.min(by: <)?.address {
+            deferredWaits.append(
+                "cannot create a group: \(address) needs more free disk space; free some, or add hosts")
+        }
+        return fitting ?? 0
+    }
+
+    private mutating func create(_ missing: Int, isFirst: Bool) -> Bool {
         // The first write must not depend on a controller with a single replica.
         let isControllerReady = registry[group: .controller]?.members.count ?? 0 >= wanted
         guard isControllerReady, isFirst || (areHostsSettled && !hasAdoptedGroupNodes) else {
             note("cluster", "new groups are created once the hosts and their replicas are stable")
             return true
         }
+        let count = isFirst ? missing : fitting(missing)
         for index in 0..<count {
             while map.groups[GroupID(registry.nextGroupID)] != nil
                 || registry[group: GroupID(registry.nextGroupID)] != nil
@@ -100,6 +134,6 @@ extension PlanningRound {
             load[host.id, default: 0] += 1
             note(group.name, "starting on \(host.address)")
         }
-        return true
+        return count > 0
     }
 }

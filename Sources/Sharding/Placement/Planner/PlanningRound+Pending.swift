@@ -98,8 +98,22 @@ extension PlanningRound {
         }
     }
 
-    private mutating func request(_ kind: ReplicaPlan.Action.Kind, _ view: GroupView) {
-        let leader = view[view.leader.id]?.address ?? view.leader.address
+    /// Records the new address of a member whose host has moved. Returns false if no such member responds.
+    mutating func updateAddress(in group: ManagedGroup) -> Bool {
+        guard let view = planner.views[group.gid] else { return false }
+        let moved = group.replicas.first { replica in
+            replica.host != nil && replica.state.runs && status(of: replica)?.address == replica.address
+                && view[replica.id].map { $0.address != replica.address } == true
+        }
+        guard let moved else { return false }
+        request(.updateAddress(id: moved.id, address: moved.address), view)
+        note(group.name, "recording the new address of the replica on \(place(of: moved))")
+        return true
+    }
+
+    mutating func request(_ kind: ReplicaPlan.Action.Kind, _ view: GroupView) {
+        let managed = registry[group: view.leader.gid]?[replica: view.leader.id]
+        let leader = managed?.host == nil ? view[view.leader.id]?.address ?? view.leader.address : view.leader.address
         plan.actions.append(.init(gid: view.leader.gid, leader: leader, kind: kind))
     }
 
@@ -136,7 +150,7 @@ extension PlanningRound {
         guard let replica = group.replicas.first(where: { $0.state == .joining }) else { return false }
         let purpose = group[replica: replica.replaces].map { " to replace the one on \(place(of: $0))" } ?? ""
         let text = "adding a replica on \(place(of: replica))\(purpose)"
-        guard let status = statuses[group.gid]?.first(where: { $0.id == replica.id }), status.role != .unknown else {
+        guard let status = status(of: replica), status.role != .unknown else {
             note(group.name, "\(text): starting")
             return true
         }
@@ -158,13 +172,16 @@ extension PlanningRound {
 
     private mutating func chooseSurplus(of group: inout ManagedGroup, _ view: GroupView) -> Bool {
         let members = group.members
-        func rank(_ replica: ManagedReplica) -> (Int, Int) {
+        func rank(_ replica: ManagedReplica) -> (Int, Int, Int) {
             let isReplaced = members.contains { $0.replaces == replica.id }
             // A member on a full or stalled disk may never become ready, and any other choice would wait for it.
             let isStuck = needsSpace(replica, view) || hasStalled(replica)
+            let reasons = [
+                isLost(replica), isStuck, isReplaced, view[replica.id]?.isHealthy != true, mustMove(replica),
+            ]
             return (
-                (isLost(replica) ? 8 : 0) + (isStuck ? 4 : 0) + (isReplaced ? 2 : 0) + (mustMove(replica) ? 1 : 0),
-                overlap(of: host(of: replica), with: members)
+                reasons.reduce(0) { 2 * $0 + ($1 ? 1 : 0) }, overlap(of: host(of: replica), with: members),
+                registry.groups.count { $0.gid != .controller && $0.staying.contains { $0.host == replica.host } }
             )
         }
         guard members.count > wanted, let surplus = members.max(by: { rank($0) < rank($1) }) else { return false }
@@ -197,7 +214,7 @@ extension PlanningRound {
         let others = group.members(except: replica)
         let healthy = view.healthy(others).count
         let isStuck = needsSpace(replica, view) || hasStalled(replica)
-        return healthy >= wanted || (isStuck && others.count >= wanted && 2 * healthy > others.count)
+        return 2 * healthy > others.count && (healthy >= wanted || (isStuck && others.count >= wanted))
     }
 
     private mutating func explainStay(of replica: ManagedReplica, in group: ManagedGroup, _ view: GroupView) {

@@ -24,6 +24,11 @@ extension PlanningRound {
         return now >= latest + planner.timing.settleTime && outage.down == 0
     }
 
+    mutating func awaitSettledHosts(_ subject: String) -> Bool {
+        if !areHostsSettled { note(subject, "rebalancing starts once all hosts have been up for a few seconds") }
+        return areHostsSettled
+    }
+
     /// Returns the groups that have all their replicas in good health.
     mutating func startRepairs(of groups: [ManagedGroup]) -> [ManagedGroup] {
         var needs: [(need: Need, healthy: Int, group: ManagedGroup, old: ManagedReplica?)] = []
@@ -92,12 +97,13 @@ extension PlanningRound {
         guard let target = bestHost(for: group, replacing: old) else {
             let candidates = freeHosts(for: group, replacing: old)
             let reason = candidates.first.flatMap { obstacle(on: $0, for: group) } ?? "no host is free; add a host"
-            return wait(group.name, "cannot \(goal): \(reason)")
+            let source = old.flatMap(host).flatMap { $0.state == .active || isDown($0) ? nil : $0 }
+            let undo = source.map {
+                "; `flotilla host \($0.state == .removed ? "remove" : "drain") \($0.address) --cancel` keeps the host"
+            }
+            return wait(group.name, "cannot \(goal): \(reason)\(undo ?? "")")
         }
-        let others = group.members(except: old)
-        if need == .drain, let source = old.flatMap(host), source.state == .draining,
-            overlap(of: target, with: others) > overlap(of: source, with: others)
-        {
+        if need == .drain, let old, host(of: old)?.state == .draining, !keepsZones(of: group, moving: old, to: target) {
             return wait(
                 group.name,
                 "cannot \(goal) without more replicas in one zone; add a host to its zone, or run `flotilla host remove HOST`"
@@ -115,7 +121,8 @@ extension PlanningRound {
         }
     }
 
-    /// Starts a move that spreads the group over more zones, or else evens out the load. Returns false if none helps.
+    /// Starts a move that spreads the group over more zones, or else spreads empty groups by count.
+    /// Returns false if none helps.
     mutating func rebalance(_ group: ManagedGroup) -> Bool {
         var best: (gain: (Int, Int), old: ManagedReplica, target: ManagedHost)?
         for old in group.members {
@@ -123,26 +130,23 @@ extension PlanningRound {
             let others = group.members(except: old)
             let gain = (
                 overlap(of: source, with: others) - overlap(of: target, with: others),
-                group.gid == .controller ? 0 : load[source.id, default: 0] - load[target.id, default: 0]
+                group.gid == .controller || groupsWithData.contains(group.gid)
+                    ? 0 : load[source.id, default: 0] - load[target.id, default: 0]
             )
             // Moving across a difference of one replica would only reverse it.
             if gain > best?.gain ?? (0, 1) { best = (gain, old, target) }
         }
         guard let best else { return false }
-        if !areHostsSettled {
-            note(group.name, "rebalancing starts once all hosts have been up for a few seconds")
-        } else if mayRebuild {
-            addReplica(to: group, on: best.target, replacing: best.old)
-        }
+        if awaitSettledHosts(group.name), mayRebuild { addReplica(to: group, on: best.target, replacing: best.old) }
         return true
     }
 
     /// One replica of a group, and one of a host, restarts at a time.
-    mutating func permitRestart(in group: ManagedGroup) {
+    mutating func permitRestart(in group: ManagedGroup, mayResize: Bool) {
         for replica in group.members where report(of: replica)?.restart != nil {
+            guard mayResize || report(of: replica)?.restart == .convert else { continue }
             // The new engine's files, and one shard in transit.
-            let needed =
-                2 * (statuses[group.gid]?.first { $0.id == replica.id }?.storageBytes ?? 0) + Self.spareBytes.lowerBound
+            let needed = 2 * (status(of: replica)?.storageBytes ?? 0) + Self.spareBytes.lowerBound
             if report(of: replica)?.restart == .convert,
                 planner.report(of: replica.host, now: now)?.freeBytes ?? 0 < needed
             {
@@ -159,7 +163,7 @@ extension PlanningRound {
         }
     }
 
-    private mutating func addReplica(to group: ManagedGroup, on target: ManagedHost, replacing old: ManagedReplica?) {
+    mutating func addReplica(to group: ManagedGroup, on target: ManagedHost, replacing old: ManagedReplica?) {
         let present = directoryIDs(of: group.gid, on: target)
         while registry[group: group.gid].map({ present.contains($0.nextReplicaID) }) == true {
             plan.registry[group: group.gid]?.nextReplicaID += 1
@@ -198,7 +202,11 @@ extension PlanningRound {
         let tightest =
             (isComplete ? group.members : []).compactMap { planner.report(of: $0.host, now: now)?.freeBytes }.min() ?? 0
         let spare = min(max(tightest / 2, Self.spareBytes.lowerBound), Self.spareBytes.upperBound)
-        let needed = dataBytes(of: group.gid) + incomingBytes[host.id, default: 0] + spare
+        // An optional replica must leave space for the writes of all replicas on the host.
+        let isOptional = group.gid != .controller && (isComplete || (!group.isJoined && !map.groups.isEmpty))
+        let floor = disks[host.id].map { $0.floor(adding: max(0, load[host.id, default: 0] - $0.groups) + 1) } ?? 0
+        let needed =
+            dataBytes(of: group.gid) + incomingBytes[host.id, default: 0] + max(spare, isOptional ? UInt64(floor) : 0)
         guard planner.contacts[host.id]?.report.freeBytes ?? 0 < needed else { return nil }
         return "\(host.address) needs \(needed >> 20) MiB of free disk space"
     }
@@ -207,7 +215,20 @@ extension PlanningRound {
         let others = group.members(except: old)
         let occupied = group.replicas.filter(\.state.runs).map(\.host)
         return freeHosts(for: group, replacing: old).filter { obstacle(on: $0, for: group) == nil }.map {
-            (host: $0, rank: (overlap(of: $0, with: others), occupied.contains($0.id) ? 1 : 0, load[$0.id] ?? 0))
+            (
+                host: $0,
+                rank: (
+                    overlap(of: $0, with: others), occupied.contains($0.id) ? 1 : 0, fullness(of: $0, with: group),
+                    load[$0.id] ?? 0
+                )
+            )
         }.min { $0.rank < $1.rank }?.host
+    }
+
+    /// In twentieths of the disk, so that the number of replicas decides between similar hosts. 0 for an empty group.
+    private func fullness(of host: ManagedHost, with group: ManagedGroup) -> Double {
+        guard groupsWithData.contains(group.gid), let disk = disks[host.id] else { return 0 }
+        let left = disk.spare - Double(dataBytes(of: group.gid)) - Double(incomingBytes[host.id, default: 0])
+        return (20 * max(0, 1 - left / disk.capacity)).rounded()
     }
 }

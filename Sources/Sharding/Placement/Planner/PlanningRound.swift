@@ -1,3 +1,4 @@
+internal import FlotillaSharding
 internal import Keyspace
 
 /// One round of the planner: it finishes pending changes, then starts new ones by priority.
@@ -6,6 +7,8 @@ struct PlanningRound {
 
     let planner: ReplicaPlanner
     let map: ShardMap
+    /// No migration can start.
+    let isHeld: Bool
     let statuses: [GroupID: [NodeStatus]]
     let now: UInt64
     let hosts: [HostID: ManagedHost]
@@ -13,67 +16,110 @@ struct PlanningRound {
     let usableHosts: [ManagedHost]
     /// Hosts on which a replica refuses new data.
     let fullHosts: Set<HostID>
+    let disks: HostDisks
+    private(set) var groupBytes: [GroupID: Double] = [:]
+    private(set) var shardCounts: [GroupID: Double] = [:]
+    private(set) var groupsWithData: Set<GroupID> = []
+    var balance: BalanceState
+    /// They are reported only if nothing is in progress.
+    var deferredWaits: [String] = []
     var plan: ReplicaPlan
     /// Hosts on which a new replica has failed.
     var failedHosts: [HostID] = []
     /// The number of shard group replicas that each host has once the pending changes have finished.
     var load: [HostID: Int] = [:]
-    /// The size of each host's new replicas, which its reported free space may not include.
+    /// The size of each host's new replicas and shards, which its reported free space may not include.
     var incomingBytes: [HostID: UInt64] = [:]
 
     init(
-        _ planner: ReplicaPlanner, _ registry: HostRegistry, _ map: ShardMap, _ statuses: [GroupID: [NodeStatus]],
+        _ planner: ReplicaPlanner, _ registry: HostRegistry, _ held: HeldMap, _ statuses: [GroupID: [NodeStatus]],
         now: UInt64
     ) {
-        (self.planner, self.map, self.statuses, self.now) = (planner, map, statuses, now)
+        (self.planner, self.map, self.statuses, self.now) = (planner, held.map, statuses, now)
+        (isHeld, balance) = (held.hold != nil, planner.balance)
         plan = ReplicaPlan(registry: registry)
         hosts = Dictionary(registry.hosts.map { ($0.id, $0) }) { first, _ in first }
         let short = Set(statuses.values.joined().filter(\.isShortOfSpace).map(\.address))
         fullHosts = Set(registry.groups.flatMap(\.replicas).filter { short.contains($0.address) }.compactMap(\.host))
         usableHosts = registry.hosts.filter { $0.state == .active && planner.report(of: $0.id, now: now) != nil }
+        disks = HostDisks(registry, Array(statuses.values.joined())) { planner.report(of: $0, now: now)?.freeBytes }
+        let topology = BalanceState.Topology(
+            hosts: expectedHosts.map(\.id), replicas: wanted, weights: map.groups.mapValues(\.weight),
+            isPlacedBySize: map.isPlacedBySize)
+        balance.observe(topology, map, coolDown: planner.timing.coolDown, now: now)
+        for shard in map.shardIDs {
+            let gid = map.destination(shard)
+            guard gid != .none else { continue }
+            shardCounts[gid, default: 0] += 1
+            groupBytes[gid, default: 0] += Double(balance.sizes[shard, default: 0])
+            if balance.hasData(shard) { groupsWithData.insert(gid) }
+        }
     }
 
     var registry: HostRegistry { plan.registry }
     var wanted: Int { registry.settings.replicas }
     var replaceAfter: UInt64 { UInt64(registry.settings.replaceAfterSeconds) * 1_000 }
 
+    /// The active hosts that run or are expected back.
+    var expectedHosts: [ManagedHost] {
+        let patience = max(replaceAfter, planner.timing.hostTimeout)
+        return registry.hosts.filter { $0.state == .active && planner.silence(of: $0.id, now: now) < patience }
+    }
+
     mutating func run() {
-        let mismatches: [NodeStatus.Alarm.Kind] = [.controllerMismatch, .shardMismatch]
-        let alarmed = statuses.values.joined().filter { status in
-            status.alarms.contains { mismatches.contains($0.kind) }
-                && planner.views[status.gid]?.ignoresAlarm(of: status.id) != true
-        }
-        if let address = alarmed.map(\.address).min() {
+        // Clients find no group until its addresses are current, so not even an alarm delays this.
+        let readdressing = registry.groups.filter { updateAddress(in: $0) }.map(\.gid)
+        if let address = planner.alarmedAddress {
             return wait("cluster", "placement is paused by a consistency alarm on \(address); see `flotilla health`")
         }
         for replica in registry.groups.flatMap(\.replicas) where planner.unmeasured[replica.name] != nil {
             if let host = replica.host { incomingBytes[host, default: 0] += dataBytes(of: replica.gid) }
         }
+        for (shard, move) in map.moves where move.phase == .moving {
+            for host in registry[group: move.to]?.staying.compactMap(\.host) ?? [] {
+                incomingBytes[host, default: 0] += balance.sizes[shard, default: 0]
+            }
+        }
         var idle: [ManagedGroup] = []
-        for var group in registry.groups {
+        for var group in registry.groups where !readdressing.contains(group.gid) {
             let isBusy = finishPendingChange(of: &group)
             let isEmpty = group.replicas.isEmpty && group.adoptedAddresses.isEmpty
             plan.registry[group: group.gid] = isEmpty ? nil : group
             if !isBusy, !isEmpty { idle.append(group) }
         }
         forgetHosts()
-        if !map.moves.isEmpty { note("cluster", "migrating \(map.moves.count) shards") }
+        superviseMigrations()
         guard !registry.isPaused else { return wait("cluster", "placement is paused; run `flotilla host resume`") }
         for group in registry.groups where group.gid != .controller && map.groups[group.gid]?.isLeaving != true {
             for host in group.staying.compactMap(\.host) { load[host, default: 0] += 1 }
         }
         let complete = startRepairs(of: idle)
         let isResizing = adjustGroups()
-        for group in complete {
-            if !isResizing, rebalance(group) { continue }
-            permitRestart(in: group)
-        }
+        let isPassDue = !isResizing && preparePass()
+        if isPassDue { dissolveSurplus(idle: idle) }
+        let mayRebalance = !isResizing && (!isPassDue || isQuiet)
+        let resting = complete.filter { !(mayRebalance && rebalance($0)) }
+        if isPassDue { continuePass(complete) }
+        if isQuiet { for text in balance.waits + deferredWaits { wait("cluster", text) } }
+        // Memory shares change with every move, so replicas adopt only the final ones.
+        let mayResize = isQuiet && awaitAssignment()
+        for group in resting where !isPassDue || mayResize { permitRestart(in: group, mayResize: mayResize) }
         // After an election, a host that has not reported yet may still need replicas or restarts.
         if plan.activities.isEmpty,
             registry.hosts.contains(where: { $0.state != .removed && planner.contacts[$0.id] == nil && !isDown($0) })
         {
             note("cluster", "collecting the hosts' reports")
         }
+    }
+
+    /// Returns whether all hosts know their current replicas and shares. Until then, their reports may lack a restart.
+    private mutating func awaitAssignment() -> Bool {
+        let (groups, revision) = planner.assignment
+        let isKnown =
+            groups == registry.groups
+            && usableHosts.allSatisfy { planner.contacts[$0.id]?.report.revision ?? 0 >= revision }
+        if !isKnown { note("cluster", "collecting the hosts' reports") }
+        return isKnown
     }
 
     mutating func note(_ subject: String, _ text: String) {
@@ -100,13 +146,10 @@ struct PlanningRound {
 
     func hasStalled(_ replica: ManagedReplica) -> Bool { stallTime(of: replica) >= replaceAfter }
 
-    func isShortOfSpace(_ replica: ManagedReplica) -> Bool {
-        statuses[replica.gid]?.contains { $0.id == replica.id && $0.isShortOfSpace } ?? false
-    }
+    func status(of replica: ManagedReplica) -> NodeStatus? { statuses[replica.gid]?.first { $0.id == replica.id } }
+    func isShortOfSpace(_ replica: ManagedReplica) -> Bool { status(of: replica)?.isShortOfSpace == true }
 
-    func dataBytes(of gid: GroupID) -> UInt64 {
-        planner.views[gid].map { $0.leader.storageBytes - min($0.leader.storageBytes, $0.leader.reusableBytes) } ?? 0
-    }
+    func dataBytes(of gid: GroupID) -> UInt64 { planner.views[gid]?.dataBytes ?? 0 }
 
     func report(of replica: ManagedReplica) -> HostReport.Replica? {
         planner.report(of: replica.host, now: now)?.replicas[replica.name]
@@ -159,6 +202,11 @@ struct PlanningRound {
     func overlap(of host: ManagedHost?, with replicas: [ManagedReplica]) -> Int {
         guard let host else { return 0 }
         return replicas.reduce(0) { $0 + ($1.host == host.id ? 100 : self.host(of: $1)?.zone == host.zone ? 1 : 0) }
+    }
+
+    func keepsZones(of group: ManagedGroup, moving old: ManagedReplica, to target: ManagedHost) -> Bool {
+        let others = group.members(except: old)
+        return overlap(of: target, with: others) <= overlap(of: host(of: old), with: others)
     }
 
     private mutating func forgetHosts() {

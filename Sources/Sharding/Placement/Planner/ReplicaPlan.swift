@@ -1,6 +1,7 @@
+package import FlotillaSharding
 package import Keyspace
 
-/// The result of one planning round. Store `registry`, `joining` and `leaving` in one log entry.
+/// The result of one planning round. Store `registry`, `joining`, `leaving` and `placement` in one log entry.
 package struct ReplicaPlan: Sendable {
     /// A request to a group's leader. It follows from the stored registry, so it may be repeated or delayed.
     package struct Action: Sendable, Equatable {
@@ -8,6 +9,9 @@ package struct ReplicaPlan: Sendable {
             case add(id: UInt64, address: String)
             case remove(id: UInt64)
             case transferLeadership(to: UInt64)
+            case updateAddress(id: UInt64, address: String)
+            /// It goes to the replica instead of the leader.
+            case compact(address: String)
         }
 
         package let gid: GroupID
@@ -18,7 +22,15 @@ package struct ReplicaPlan: Sendable {
     package var registry: HostRegistry
     package var joining: [GroupID: [String]] = [:]
     package var leaving: [GroupID] = []
+    /// `nil` before cluster version 5.
+    package var placement: ShardPlacement?
     /// At most one for each group.
     package var actions: [Action] = []
     package var activities: [HostOverview.Activity] = []
+
+    /// Whether the plan needs a log entry.
+    package func changes(_ stored: HostRegistry, _ map: ShardMap) -> Bool {
+        registry != stored || !leaving.isEmpty
+            || placement.map { $0 != ShardPlacement() || !map.isPlacedBySize } == true
+    }
 }

@@ -1,8 +1,10 @@
+internal import FlotillaSharding
 package import Keyspace
 
 /// Places and heals replicas. Each term of the controller has a new planner, so an election restarts all timers.
 ///
-/// For each round, read the registry, then query the nodes at `addresses(in:)`, then call `plan`. Times are monotonic
+/// For each round, read the registry, then query the nodes at `addresses(in:)`, measure the shards if
+/// `needsSizes`, and call `plan`. Times are monotonic
 /// milliseconds. docs/internals/hosts.md gives the safety rules.
 package struct ReplicaPlanner: Sendable {
     package struct Timing: Sendable {
@@ -14,6 +16,10 @@ package struct ReplicaPlanner: Sendable {
         package var joinTimeout: UInt64 = 60_000
         /// A host on which a new replica failed gets no other for this long. The pause doubles with each failure.
         package var backoff: ClosedRange<UInt64> = 5_000...600_000
+        /// Between checks of the balance, while the hosts and groups stay the same.
+        package var balanceInterval: UInt64 = 60_000
+        /// For this long, balancing does not move a shard again or move a replica back.
+        package var coolDown: UInt64 = 600_000
 
         package init() {}
     }
@@ -37,6 +43,13 @@ package struct ReplicaPlanner: Sendable {
     /// Since when a group has had no healthy member.
     private(set) var unavailableSince: [GroupID: UInt64] = [:]
     private(set) var failures: [HostID: (time: UInt64, pause: UInt64)] = [:]
+    /// A replica whose mismatch alarm pauses placement.
+    private(set) var alarmedAddress: String?
+    private(set) var balance: BalanceState = BalanceState()
+    /// As in the latest round.
+    private(set) var disks: HostDisks?
+    /// The groups as the hosts must know them to size their replicas, and the first revision that had them.
+    private(set) var assignment: (groups: [ManagedGroup], revision: UInt64) = ([], 0)
     /// Includes members that are not in the registry.
     private var memberAddresses: [GroupID: [String]] = [:]
 
@@ -61,14 +74,31 @@ package struct ReplicaPlanner: Sendable {
         Set(registry.groups.flatMap { $0.addresses + (memberAddresses[$0.gid] ?? []) }).sorted()
     }
 
+    package func needsSizes(_ map: ShardMap, now: UInt64) -> Bool {
+        now >= balance.nextPass && map.moves.isEmpty
+            && balance.measuredAt.map { now < $0 + timing.hostTimeout / 2 } != true
+    }
+
+    /// - Parameter sizes: in bytes, of the shards whose groups have responded.
+    package mutating func record(sizes: [ShardID: UInt64], in map: ShardMap, now: UInt64) {
+        balance.sizes.merge(sizes) { $1 }
+        let missed = map.shardIDs.first { sizes[$0] == nil && map[$0].gid != .none }
+        balance.unmeasured = missed.map { (map[$0].gid, balance.unmeasured?.since ?? now) }
+        if sizes.count == map.shardCount { balance.measuredAt = now }
+    }
+
     /// - Parameter statuses: of the nodes of this cluster that responded.
-    package mutating func plan(_ registry: HostRegistry, map: ShardMap, statuses: [NodeStatus], now: UInt64)
+    package mutating func plan(
+        _ registry: HostRegistry, map: HeldMap, version: ClusterVersion, statuses: [NodeStatus], now: UInt64
+    )
         -> ReplicaPlan
     {
         let byGroup = Dictionary(grouping: statuses, by: \.gid)
         observe(registry, byGroup, now: now)
         var round = PlanningRound(self, registry, map, byGroup, now: now)
+        if version.supports(.placementBySize) { round.plan.placement = ShardPlacement() }
         round.run()
+        (balance, disks) = (round.balance, round.disks)
         for host in round.failedHosts {
             let pause = failures[host].map { min(2 * $0.pause, timing.backoff.upperBound) }
             failures[host] = (now, pause ?? timing.backoff.lowerBound)
@@ -80,6 +110,7 @@ package struct ReplicaPlanner: Sendable {
         let old = self
         (views, missingSince, stalls, unavailableSince, memberAddresses) = ([:], [:], [:], [:], [:])
         unmeasured = [:]
+        if assignment.groups != registry.groups { assignment = (registry.groups, registry.revision) }
         contacts = contacts.filter { now < $1.time + timing.hostTimeout || registry[host: $0] != nil }
         failures = failures.filter { now < $1.time + 2 * timing.backoff.upperBound }
         for group in registry.groups {
@@ -109,5 +140,9 @@ package struct ReplicaPlanner: Sendable {
                 missingSince[replica.name] = since.map { max($0, hostStart) }
             }
         }
+        alarmedAddress = statuses.values.joined().filter { status in
+            status.alarms.contains { $0.kind == .controllerMismatch || $0.kind == .shardMismatch }
+                && views[status.gid]?.ignoresAlarm(of: status.id) != true
+        }.map(\.address).min()
     }
 }

@@ -16,11 +16,12 @@ struct ReplicaStall: Sendable {
             status?.lastApplied ?? member.matchIndex < view.requiredIndex, status?.isShortOfSpace != true,
             status?.alarms.contains(where: { Self.pauses.contains($0.kind) }) != true
         else { return nil }
-        // Loading a snapshot changes only the size of the engine's files.
-        let progress =
-            status.map { [$0.lastApplied, $0.transferredBytes, $0.storageBytes, $0.reusableBytes] } ?? [
-                member.matchIndex
-            ]
+        // Loading a snapshot changes only the size of the engine's files, and a compaction only the free space.
+        var progress = [member.matchIndex]
+        if let status {
+            progress = [status.lastApplied, status.transferredBytes, status.storageBytes, status.reusableBytes]
+            if status.isCompacting { progress.append(status.storageFree) }
+        }
         since = previous.flatMap { $0.progress == progress ? $0.since : nil } ?? now
         self.progress = progress
     }

@@ -1,3 +1,4 @@
+import FlotillaPlacement
 import FlotillaSharding
 import Keyspace
 import RaftLog
@@ -24,7 +25,6 @@ import Testing
     @Test func theHotShardMoves() {
         let plan = LoadPlan(map([1, 1, 1, 2, 2, 2]), sizes: sizes([50, 50, 1, 1, 1, 1]), within: 0.2)
         #expect(plan.moves == [move(0, 1, 2)])
-        #expect(plan.before == [1: 101, 2: 3] && plan.after == [1: 51, 2: 53])
     }
 
     @Test func whatIsNearlyEvenStaysAsItIs() {
@@ -47,7 +47,6 @@ import Testing
         map.pinned = [0]
         map[1].move = .init(from: 1, to: 2, epoch: 2, phase: .moving)
         let plan = LoadPlan(map, sizes: sizes([50, 10, 40, 0]), within: 0.2)
-        #expect(plan.before == [1: 90, 2: 10])
         #expect(plan.moves == [move(2, 1, 2)])
     }
 
@@ -58,7 +57,7 @@ import Testing
             4: .init(addresses: ["d:1"], isLeaving: true),
         ]
         let plan = LoadPlan(map([1, 1, 2, 2], groups: groups), sizes: sizes([10, 10, 10, 10]), within: 0.2)
-        #expect(plan.moves == [move(2, 2, 1)] && plan.after == [1: 30, 2: 10, 3: 0, 4: 0])
+        #expect(plan.moves == [move(2, 2, 1)])
     }
 
     /// Whatever is found, it ends, none of it can be spared, and what it has made even it leaves alone.
@@ -82,17 +81,22 @@ import Testing
             return carried.values.map { abs(Double($0) - part) }.max().map { $0 / max(1, part) } ?? 0
         }
         guard !plan.moves.isEmpty else { return }
-        #expect(spread(plan.before) > 0.2)
-        if spread(plan.after) <= 0.1 {
+        func loads() -> [GroupID: UInt64] {
+            sizes.reduce(into: map.groups.mapValues { _ in 0 }) { $0[map[$1.key].gid, default: 0] += $1.value }
+        }
+        let before = loads()
+        for move in plan.moves { map[move.shard].gid = move.to }
+        let after = loads()
+        #expect(spread(before) > 0.2)
+        if spread(after) <= 0.1 {
             for spared in plan.moves {
-                var carried = plan.after
+                var carried = after
                 carried[spared.to, default: 0] -= sizes[spared.shard, default: 0]
                 carried[spared.from, default: 0] += sizes[spared.shard, default: 0]
                 #expect(spread(carried) > 0.1, "\(spared) is needless")
             }
         }
-        for move in plan.moves { map[move.shard].gid = move.to }
-        if spread(plan.after) <= 0.2 { #expect(LoadPlan(map, sizes: sizes, within: 0.2).moves.isEmpty) }
+        if spread(after) <= 0.2 { #expect(LoadPlan(map, sizes: sizes, within: 0.2).moves.isEmpty) }
     }
 
     @Test func whatNodesSayOverflowsNothing() {

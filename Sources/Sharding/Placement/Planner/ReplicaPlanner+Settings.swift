@@ -1,0 +1,42 @@
+package import Keyspace
+
+extension ReplicaPlanner {
+    /// Refuses a replica count that the hosts cannot provide, or that could discard the last good copy.
+    package func check(_ change: HostChange, of registry: HostRegistry, now: UInt64) throws(KvError) {
+        guard case .configure(let count?, _, _) = change, count != registry.settings.replicas,
+            let problem = problem(withReplicas: count, in: registry, now: now)
+        else { return }
+        // A new leader has not received all reports yet.
+        if now < startedAt + timing.hostTimeout / 2 { throw KvError(.busy, problem, retryAfterMilliseconds: 500) }
+        throw KvError(.failedPrecondition, problem)
+    }
+
+    private func problem(raisingTo count: Int, in registry: HostRegistry, now: UInt64) -> String? {
+        let live = registry.hosts.filter { $0.state == .active }.compactMap { host in
+            report(of: host.id, now: now).map {
+                (capacity: disks?[host.id]?.capacity ?? Double($0.freeBytes), address: host.address)
+            }
+        }
+        guard live.count >= count, let smallest = live.min(by: <) else {
+            return
+                "\(count) replicas need as many hosts, but \(live.count) can take replicas; add hosts with `flotilla start --join`"
+        }
+        let data = views.values.reduce(0) { $0 + Double($1.dataBytes) }
+        guard live.reduce(0, { $0 + min($1.capacity, data) }) < Double(count) * data else { return nil }
+        return
+            "the disks cannot hold \(count) copies of \(Int(data / 1_048_576)) MiB; free space on \(smallest.address), or add a host"
+    }
+
+    private func problem(withReplicas count: Int, in registry: HostRegistry, now: UInt64) -> String? {
+        guard count < registry.settings.replicas else { return problem(raisingTo: count, in: registry, now: now) }
+        if let alarmedAddress { return "\(alarmedAddress) has a consistency alarm; see `flotilla health`" }
+        for group in registry.groups where group.isJoined && !group.members.isEmpty {
+            let healthy = views[group.gid]?.healthy(group.members).count ?? 0
+            if healthy < min(count, group.members.count) {
+                return
+                    "\(group.name) has \(healthy) replicas that are caught up and verified, but needs \(count); see `flotilla health`"
+            }
+        }
+        return nil
+    }
+}
