@@ -24,6 +24,7 @@ class Replica:
 
     def __init__(self, pid, flags):
         self.pid, self.address, self.directory = pid, flags["--listen"], flags["--db"]
+        self.flags = flags
         self.gid, self.number = int(flags.get("--gid", 0)), int(flags["--id"])
 
     def signal(self, number):
@@ -37,10 +38,18 @@ class Host(Node):
         self.log = self.directory + ".log"
         self.port, self.flags = free_range(), list(flags)
         self.http_port = self.port + 2
+        self.ip, self.has_own_disk = "127.0.0.1", False
+
+    def use_disk(self, mebibytes):
+        """Gives the host a file system of this size. Call `own_mounts` first."""
+        os.mkdir(self.directory)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mebibytes}m", "tmpfs", self.directory], check=True)
+        self.has_own_disk = True
+        return self
 
     @property
     def address(self):
-        return f"127.0.0.1:{self.port}"
+        return f"{self.ip}:{self.port}"
 
     @property
     def resp_port(self):
@@ -48,8 +57,9 @@ class Host(Node):
 
     def arguments(self, engine=None):
         engine = engine or self.engine
-        return ["start", "--data-dir", self.directory, "--listen", self.address, "--join", self.cluster.join,
-                "--cache-size", "96", *(["--engine", engine] if engine else []), *self.cluster.node_options,
+        join = ["--join", self.cluster.join] if self.cluster.join else []
+        return ["start", "--data-dir", self.directory, "--listen", self.address, *join,
+                "--cache-size", "128", *(["--engine", engine] if engine else []), *self.cluster.node_options,
                 *([] if self.cluster.server else harness.node_flags), *self.flags]
 
     def children(self):
@@ -160,6 +170,8 @@ class ManagedCluster(Cluster):
     def __exit__(self, kind, value, trace):
         for host in self.hosts:
             host.crash()
+            if host.has_own_disk:
+                subprocess.run(["umount", "--lazy", host.directory], check=False)
         super().__exit__(kind, value, trace)
 
 

@@ -142,7 +142,7 @@ def managed_hosts_adopt_a_cluster_while_it_serves(engine):
             wait_for("writes without the old nodes", lambda: writers.total() > before + 6)
         writers.verify()
         require_pairs(cluster)
-        require(set(cluster.owners()) == {100, 101}, "the groups must keep their shards")
+        require(set(cluster.owners()) == {100}, "three hosts need one group")
 
 
 @check(["rocksdb"])

@@ -146,25 +146,19 @@ def follower_from_an_older_copy_is_rebuilt(engine):
 def health_reports_a_write_refused_for_space(engine):
     own_mounts()
     with one_host(engine) as cluster:
-        host = cluster.host
-        os.mkdir(host.directory)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", host.directory], check=True)
-        try:
-            cluster.up()
-            client = PlainRedis(host.resp_port)
+        host = cluster.host.use_disk(400)
+        cluster.up()
+        client = PlainRedis(host.resp_port)
 
-            def is_refused():
-                with open(f"{host.directory}/filler", "ab") as filler:
-                    filler.write(bytes(12 << 20))
-                return "does not fit" in str(client("SET", "k", "x" * (8 << 20), "XX"))
+        def is_refused():
+            with open(f"{host.directory}/filler", "ab") as filler:
+                filler.write(bytes(12 << 20))
+            return "does not fit" in str(client("SET", "k", "x" * (8 << 20), "XX"))
 
-            wait_for("a refusal", is_refused, 60, 0.3)
-            require(problems(cluster, "writesRefused"), problems(cluster))
-            subprocess.run(["mount", "-o", "remount,size=2g", host.directory], check=True)
-            wait_for("a healthy cluster", lambda: cluster.run("health"), 20, 0.5)
-        finally:
-            host.crash()
-            subprocess.run(["umount", "--lazy", host.directory], check=False)
+        wait_for("a refusal", is_refused, 60, 0.3)
+        require(problems(cluster, "writesRefused"), problems(cluster))
+        subprocess.run(["mount", "-o", "remount,size=2g", host.directory], check=True)
+        wait_for("a healthy cluster", lambda: cluster.run("health"), 20, 0.5)
 
 
 @check(["mixed"], waits=True)

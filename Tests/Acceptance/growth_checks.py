@@ -1,0 +1,168 @@
+"""Growing and shrinking managed hosts: replica counts, new addresses, and placement by size."""
+
+import ctypes
+import os
+import signal
+import subprocess
+
+from checks import check
+from harness import MIXED, Writers, own_mounts, require, wait_for
+from managed_cluster import ManagedCluster, free_range, one_host
+from managed_host_checks import PAIRS, require_pairs, require_refusal
+from redis_checks import Line
+from remedy_checks import problems, remedy, wait_healthy
+
+VALUE_BYTES = 128 << 10
+
+
+def fill(host, mebibytes):
+    """Returns the stored values by key."""
+    line = Line(host.resp_port, timeout=60)
+    values = {f"big{number}": os.urandom(VALUE_BYTES) for number in range((mebibytes << 20) // VALUE_BYTES)}
+    for key, value in values.items():
+        require(line.ask("SET", key, value) == b"+OK", f"{key} was refused")
+    return values
+
+
+def require_values(host, values):
+    line = Line(host.resp_port, timeout=60)
+    require(all(value in line.ask("GET", key) for key, value in values.items()), "a value was lost")
+
+
+def groups(listed):
+    return sorted(replica["groupId"] for replica in listed["replicas"])
+
+
+def memory(host, gids):
+    """The cache and the memory budget of each of these replicas, in MiB."""
+    return [tuple(int(host.replica(gid).flags[name]) for name in ("--cache-size", "--memory-share")) for gid in gids]
+
+
+@check([*MIXED, "mixed"], alone="20 processes need more than a fraction of a core")
+def one_host_grows_to_three_and_five_and_returns_to_three(engine):
+    own_mounts()
+    with one_host(engine, shards=16, mode="proxy", flags=["--cache-size", "600", "--memory-budget", "600"]) as cluster:
+        first = cluster.host.use_disk(800)
+        values = fill(cluster.up().host, 48)
+        require_refusal(cluster.cli("host", "set", "--replicas", "3"), 1, "3 replicas need as many hosts")
+        before = memory(first, [100])
+        with Writers(cluster, count=2, rest=0.1) as writers:
+            for _ in range(2):
+                cluster.add_host().use_disk(800).start()
+            wait_for("three hosts", lambda: len(cluster.overview()["hosts"]) == 3)
+            cluster.run(*remedy(cluster, "singleVoter"))
+            cluster.wait_placed(lambda hosts: [len(groups(host)) for host in hosts.values()] == [2] * 3)
+
+            for _ in range(2):
+                cluster.add_host().use_disk(800).start()
+            hosts = cluster.wait_placed(lambda hosts: len(hosts) == 5 and len(cluster.probe.config().groups) == 5)
+            for host in cluster.hosts:
+                gids = groups(hosts[host.address])
+                shards = sum(owner in gids for owner in cluster.owners())
+                require(7 <= shards <= 12, f"a host has {shards} of 16 shards instead of three fifths")
+                require(sum(cache for cache, _ in memory(host, gids)) <= 600, "the caches exceed the host's")
+
+            for host in cluster.hosts[3:]:
+                cluster.run("host", "remove", host.address)
+            cluster.wait_placed(lambda hosts: [len(groups(host)) for host in hosts.values()] == [2] * 3)
+        writers.verify()
+        require_values(first, values)
+        require(memory(first, set(cluster.owners())) == before, "the group's memory differs from before")
+
+
+@check(["mixed"], waits=True)
+def hosts_return_at_new_addresses_and_lower_their_replica_count(engine):
+    with ManagedCluster(engine).up() as cluster:
+        cluster.put_many(PAIRS)
+        pairs = []
+        for host in cluster.hosts:
+            host.crash()
+            old, host.port = host.address, free_range()
+            pairs.append(f"{old}={host.address}")
+        cluster.join = cluster.endpoints = ",".join(host.address for host in cluster.hosts)
+        require_refusal(cluster.host.refusal(), 64, f"--moved {pairs[0]}")
+        typo = f"{pairs[0]},127.0.0.1:7=127.0.0.1:207"
+        require_refusal(cluster.host.refusal("--moved", typo), 64, "names 127.0.0.1:7,")
+        cluster.node_options += ["--moved", ",".join(pairs)]
+        cluster.start()
+        wait_healthy(cluster)
+        require_pairs(cluster)
+
+        cluster.run("host", "remove", cluster.host.address)
+        wait_for("the way back", lambda: any("--cancel" in each["problem"] for each in problems(cluster)), 30, 0.5)
+        cluster.run("host", "remove", cluster.host.address, "--cancel")
+        require_refusal(cluster.cli("host", "set", "--replicas", "1"), 1, "--force")
+        for host in cluster.hosts[1:]:
+            cluster.run("host", "drain", host.address)
+        cluster.run("host", "set", "--replicas", "1", "--replace-after", "30", "--force", "--wait")
+        for host in cluster.hosts:
+            host.crash()
+        del cluster.node_options[-2:]
+        cluster.host.start()
+        wait_for("the last host", lambda: cluster.overview()["settings"]["replaceAfterSeconds"] == 30)
+        require_pairs(cluster)
+
+
+@check(["rocksdb"], waits=True)
+def loopback_host_becomes_the_first_of_three_with_tls(engine):
+    own_mounts()
+    new_network_namespace = 0x40000000
+    require(ctypes.CDLL(None).unshare(new_network_namespace) == 0, "cannot create a network namespace")
+    subprocess.run("ip link set lo up && ip address add 10.9.0.0/24 dev lo", shell=True, check=True)
+    with one_host(engine) as cluster:
+        first, cluster.join = cluster.host, None
+        first.start()
+        wait_for("the first write", lambda: cluster.run("kv", "put", "ready", "yes"))
+        cluster.put_many(PAIRS)
+        first.kill(signal.SIGTERM)
+        old = first.address
+        for number, host in enumerate([first, cluster.add_host(), cluster.add_host()], 1):
+            host.ip = f"10.9.0.{number}"
+        cluster.run("cert", "create-ca", "--certs-dir", cluster.certs)
+        cluster.run("cert", "create-node", *(host.ip for host in cluster.hosts), "--certs-dir", cluster.certs)
+        cluster.client_certificate("admin")
+        cluster.node_options += ["--certs-dir", cluster.certs]
+        cluster.client_environment = {"FLOTILLA_CERTS_DIR": cluster.certs}
+        cluster.join = cluster.endpoints = ",".join(host.address for host in cluster.hosts)
+        first.flags = ["--moved", f"{old}={first.address}"]
+        first.start()
+        cluster.run("host", "pause", "--timeout", "60")
+        cluster.start()
+        wait_for("three hosts", lambda: len(cluster.overview()["hosts"]) == 3, 60, 0.3)
+        cluster.run("host", "set", "--replicas", "3")
+        cluster.run("host", "resume", "--wait", timeout=120)
+        cluster.run("user", "add", "admin", "--no-password", "--role", "admin")
+        cluster.run("auth", "enable")
+        first.crash()
+        require_pairs(cluster)
+
+
+@check(MIXED, waits=True)
+def database_that_fills_a_disk_moves_to_a_larger_host_and_to_proxy_mode(engine):
+    own_mounts()
+    with one_host(engine, shards=4) as cluster, one_host(engine, mode="proxy") as sharded:
+        small = cluster.host.use_disk(900)
+        values = fill(cluster.up().host, 160)
+
+        def shrink_disk():
+            """It repeats, because a replica on a full disk frees its log."""
+            space = os.statvfs(small.directory)
+            size = (space.f_blocks - space.f_bavail) * space.f_frsize + (50 << 20)
+            subprocess.run(["mount", "-o", f"remount,size={size}", small.directory], check=True)
+            return problems(cluster, "shardTooLarge")
+
+        problem = wait_for("the warning", shrink_disk, 30, 0.5)[0]
+        require("Redis database 0" in problem["problem"], problem)
+
+        large = cluster.add_host().use_disk(2000)
+        large.start()
+        cluster.wait_placed(lambda hosts: len(hosts) == 2)
+        require(Line(large.resp_port).ask("SET", "k", "v") == b"+OK", "writes are still refused")
+        require(not problems(cluster, "shardTooLarge"), "the warning remains")
+
+        backup = cluster.backup(f"{cluster.path}/final")
+        dump = cluster.run("snapshot", "dump", backup, "--format", "resp", "--standalone", "--prefix", "{db0}")
+        subprocess.run(["redis-cli", "-p", str(sharded.up().host.resp_port), "--pipe"], input=dump, check=True,
+                       capture_output=True, timeout=120)
+        require(sharded.get("k") == "v", "the keys still share a hash tag")
+        require_values(sharded.host, values)
