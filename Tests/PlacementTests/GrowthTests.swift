@@ -133,6 +133,16 @@ import Testing
         #expect(throws: KvError.self) { try setReplicas(1, mayLower: false) }
     }
 
+    @Test mutating func raisingDuringAMoveKeepsBothReplicas() throws {
+        cluster = ModelCluster(hosts: 3, replicas: 1)
+        (cluster.registry.hosts[0].state, cluster.catchesUp) = (.draining, false)
+        cluster.run(10)
+        (cluster.registry.hosts[0].state, cluster.catchesUp) = (.active, true)
+        try setReplicas(3)
+        cluster.run(100)
+        #expect(cluster.registry.groups.map(\.staying.count) == [3, 3])
+    }
+
     @Test mutating func loweringKeepsAVerifiedReplica() throws {
         cluster.disputing = ["group-100-1"]
         cluster.run(1)

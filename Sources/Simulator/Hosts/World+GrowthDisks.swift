@@ -47,7 +47,9 @@ extension World {
         let old = exchange(&disk.fileBytes, with: [:])
         for replica in managed.registry.replicas(on: machine.report.id) {
             let node = node(of: replica)
-            guard !managed.deleted.contains(node) else { continue }
+            guard !managed.deleted.contains(node), managed.directories[node] == nodes[node].incarnation else {
+                continue
+            }
             let size = nodes[node].isUp && nodes[node].directory.hasJoined ? dataBytes(of: replica.gid) : old[node] ?? 0
             disk.fileBytes[node] = max(size, disk.keepsFreePages ? old[node] ?? 0 : 0)
         }

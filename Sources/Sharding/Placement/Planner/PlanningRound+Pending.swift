@@ -184,7 +184,11 @@ extension PlanningRound {
                 registry.groups.count { $0.gid != .controller && $0.staying.contains { $0.host == replica.host } }
             )
         }
-        guard members.count > wanted, let surplus = members.max(by: { rank($0) < rank($1) }) else { return false }
+        guard members.count > wanted, let surplus = members.max(by: { rank($0) < rank($1) }) else {
+            // After a rise of the replica count, a replacement and the old replica both stay.
+            for member in members { group[replica: member.id]?.replaces = nil }
+            return false
+        }
         let others = group.members(except: surplus)
         // Unverified snapshots may stay unverified for as long as a lost voter could still contradict them.
         let keepsQuorum = 2 * others.count { view[$0.id]?.isActive == true } > others.count
