@@ -33,6 +33,7 @@ FULL_ONLY = {
 FIRST_ENGINE = {
     "a_backup_goes_into_a_live_cluster_under_a_prefix",
     "a_dashboard_shows_how_far_a_move_has_come",
+    "database_that_fills_a_disk_moves_to_a_larger_host_and_to_proxy_mode",
     "export_and_dump_import_exactly",
 }
 # A mixed cluster would not exercise every engine in the role that matters. A single replica would be on RocksDB.

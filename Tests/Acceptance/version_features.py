@@ -16,7 +16,10 @@ VERSION_4_PROTECTIONS = [
     "scripts that commit while many keys expire",
     "exact admission of writes on a nearly full disk",
 ]
-VERSION_5_PROTECTIONS = ["timely expiry in shards that migrated while clocks disagreed"]
+VERSION_5_PROTECTIONS = [
+    "timely expiry in shards that migrated while clocks disagreed",
+    "placement of shards by size and free disk space",
+]
 PROXY = ["--resp-proxy"]
 SCRIPT = "redis.call('pexpire', KEYS[1], 90000) return redis.call('hincrby', KEYS[1], 'a', 1)"
 
