@@ -38,6 +38,16 @@ import Testing
         #expect(cluster.copiedBytes == 400 << 20 && cluster.waits.contains("more free disk space"))
     }
 
+    @Test mutating func emptyGroupsDoNotBlockARemovalOnTightDisks() throws {
+        store([400], onDisksOf: 800)
+        add(disks: [10_000])
+        for host in ["h0", "h1", "h2"] { cluster.diskBytes[host] = 700 << 20 }
+        let old = try #require(cluster.registry[group: 100]?.replicas.first?.host)
+        try cluster.registry.apply(.remove(host: old))
+        cluster.run(100)
+        #expect(cluster.replicas.count == 6 && cluster.activities.isEmpty)
+    }
+
     @Test mutating func databaseStaysAmongEqualHostsAndKeepsTheirMemory() throws {
         store([400], onDisksOf: 10_000)
         let before = share(100, on: "h0")

@@ -32,7 +32,8 @@ struct HostCommand: AsyncParsableCommand {
             if !cancel, active < replicas {
                 note(
                     "\(active) hosts cannot hold \(replicas) replicas, so this waits; add a host, lower the count with "
-                        + "`flotilla host set --replicas`, or repeat the command with --cancel")
+                        + "`flotilla host set --replicas \(max(1, active)) --force`, or repeat the command with --cancel"
+                )
             }
             if wait {
                 let id = try registry.host(named: host).id

@@ -12,9 +12,13 @@ package struct HostDisks: Sendable {
         let overhead: Double
         /// Its number of shard group replicas.
         let groups: Int
+        /// Those that are known to be empty. The others keep no headroom for them.
+        let emptyGroups: Int
 
         /// The free space that the replicas need to accept writes.
-        func floor(adding added: Int = 0) -> Double { Double(groups + added) * overhead + HostDisks.recoveryBytes }
+        func floor(adding added: Int = 0) -> Double {
+            Double(groups - emptyGroups + added) * overhead + HostDisks.recoveryBytes
+        }
         var spare: Double { free - floor() }
     }
 
@@ -26,12 +30,14 @@ package struct HostDisks: Sendable {
     private(set) var all: [Disk] = []
     private var positions: [HostID: Int] = [:]
     private let members: [GroupID: [ManagedReplica]]
+    private let empty: Set<GroupID>
     private let statuses: [String: NodeStatus]
 
     /// - Parameter freeBytes: of a host on which no replica responds. Such a host is left out if it returns `nil`.
     package init(_ registry: HostRegistry, _ statuses: [NodeStatus], freeBytes: (HostID) -> UInt64? = { _ in nil }) {
         let groups = registry.groups.filter { $0.gid != .controller }
         members = Dictionary(groups.map { ($0.gid, $0.staying) }) { $1 }
+        empty = Set(groups.filter { $0.dataShare == 0 }.map(\.gid))
         self.statuses = Dictionary(statuses.map { ($0.address, $0) }) { $1 }
         let usualHeadroom = statuses.map(\.headroomBytes).min() ?? 0
         let usualFloor =
@@ -50,7 +56,8 @@ package struct HostDisks: Sendable {
                 Disk(
                     host: host, free: Double(free), capacity: max(size - usualFloor, size / 8, 1),
                     overhead: Double(own.map(\.headroomBytes).max() ?? usualHeadroom) + Self.reserveFileBytes,
-                    groups: byHost[host.id]?.count { $0.gid != .controller } ?? 0))
+                    groups: byHost[host.id]?.count { $0.gid != .controller } ?? 0,
+                    emptyGroups: byHost[host.id]?.count { [empty] in empty.contains($0.gid) } ?? 0))
         }
     }
 
@@ -88,7 +95,11 @@ package struct HostDisks: Sendable {
                 if arriving.to == move.to { own += bytes } else { others += bytes }
             }
             let status = statuses[replica.address]
-            let missing = max(0, own - Double(status?.reusableBytes ?? 0)) + others - disk.spare
+            let bytes = max(0, own - Double(status?.reusableBytes ?? 0)) + others
+            // Dissolving an empty group frees space, so it must not wait for any.
+            let isTiny =
+                own + others <= (empty.contains(move.from) ? Self.pageFactor * Double(BalanceState.shardBytesMin) : 0)
+            let missing = isTiny ? 0 : bytes + disk.floor(adding: empty.contains(move.to) ? 1 : 0) - disk.free
             guard missing > 0 || status?.isShortOfSpace == true else { continue }
             return "\(disk.host.address) needs \(Int(max(0, missing) / 1_048_576) + 1) MiB more free disk space"
         }

@@ -96,7 +96,8 @@ extension PlanningRound {
     /// How many of these new groups have space for all their replicas.
     private mutating func fitting(_ count: Int) -> Int {
         let slots = usableHosts.map { host in
-            let free = disks[host.id].map { min(max(0, $0.spare / $0.overhead), Double(count)) } ?? 0
+            let free =
+                disks[host.id].map { min(max(0, $0.spare / $0.overhead - Double($0.emptyGroups)), Double(count)) } ?? 0
             return (count: fullHosts.contains(host.id) ? 0 : Int(free), address: host.address)
         }
         let fitting = (1...count).last { groups in slots.reduce(0) { $0 + min($1.count, groups) } >= groups * wanted }

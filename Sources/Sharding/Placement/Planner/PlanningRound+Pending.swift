@@ -39,6 +39,11 @@ extension PlanningRound {
             if let full = group.members.first(where: { $0.host.map(fullHosts.contains) == true }) {
                 return wait(group.name, "it has no leader; free disk space on \(place(of: full))")
             }
+            if group.restarting != nil,
+                now < planner.unavailableSince[group.gid, default: 0] + planner.timing.hostTimeout
+            {
+                return note(group.name, "electing a leader during a planned restart")
+            }
             return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla health`")
         }
         let text = "\(first.state == .initial ? "starting" : "restoring") on \(place(of: first))"

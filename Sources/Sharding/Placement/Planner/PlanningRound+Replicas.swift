@@ -80,6 +80,9 @@ extension PlanningRound {
         }
         guard let missing = missingTime(of: replica) else { return note(group.name, "\(subject) is not ready") }
         if report(of: replica)?.condition == .failed { return note(group.name, "\(subject) has failed") }
+        if report(of: replica)?.condition == .running, missing < planner.timing.hostTimeout {
+            return note(group.name, "\(subject) is not ready")
+        }
         let outlook =
             isMassOutage
             ? "healing is paused because \(outage.down) of \(outage.total) hosts are down; start them, or run "
@@ -98,9 +101,7 @@ extension PlanningRound {
             let candidates = freeHosts(for: group, replacing: old)
             let reason = candidates.first.flatMap { obstacle(on: $0, for: group) } ?? "no host is free; add a host"
             let source = old.flatMap(host).flatMap { $0.state == .active || isDown($0) ? nil : $0 }
-            let undo = source.map {
-                "; `flotilla host \($0.state == .removed ? "remove" : "drain") \($0.address) --cancel` keeps the host"
-            }
+            let undo = source.map { "; `flotilla host drain \($0.address) --cancel` keeps the host" }
             return wait(group.name, "cannot \(goal): \(reason)\(undo ?? "")")
         }
         if need == .drain, let old, host(of: old)?.state == .draining, !keepsZones(of: group, moving: old, to: target) {
@@ -207,8 +208,9 @@ extension PlanningRound {
         let floor = disks[host.id].map { $0.floor(adding: max(0, load[host.id, default: 0] - $0.groups) + 1) } ?? 0
         let needed =
             dataBytes(of: group.gid) + incomingBytes[host.id, default: 0] + max(spare, isOptional ? UInt64(floor) : 0)
-        guard planner.contacts[host.id]?.report.freeBytes ?? 0 < needed else { return nil }
-        return "\(host.address) needs \(needed >> 20) MiB of free disk space"
+        let free = planner.contacts[host.id]?.report.freeBytes ?? 0
+        return free < needed
+            ? "\(host.address) needs \(needed >> 20) MiB of free disk space, and has \(free >> 20)" : nil
     }
 
     func bestHost(for group: ManagedGroup, replacing old: ManagedReplica?) -> ManagedHost? {

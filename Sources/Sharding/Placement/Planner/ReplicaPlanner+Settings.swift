@@ -19,7 +19,7 @@ extension ReplicaPlanner {
         }
         guard live.count >= count, let smallest = live.min(by: <) else {
             return
-                "\(count) replicas need as many hosts, but \(live.count) can take replicas; add hosts with `flotilla start --join`"
+                "\(count) replicas need as many hosts, but \(live.count) can take replicas; add hosts with `flotilla start --join HOST:PORT`"
         }
         let data = views.values.reduce(0) { $0 + Double($1.dataBytes) }
         guard live.reduce(0, { $0 + min($1.capacity, data) }) < Double(count) * data else { return nil }
