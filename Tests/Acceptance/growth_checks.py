@@ -7,12 +7,13 @@ import subprocess
 
 from checks import check
 from harness import MIXED, Writers, own_mounts, require, wait_for
-from managed_cluster import ManagedCluster, free_range, one_host
+from managed_cluster import ManagedCluster, free_range, one_host, two_groups
 from managed_host_checks import PAIRS, require_pairs, require_refusal
 from redis_checks import Line
 from remedy_checks import problems, remedy, wait_healthy
 
 VALUE_BYTES = 128 << 10
+GATEWAY_BUDGET = 256
 
 
 def fill(host, mebibytes):
@@ -60,7 +61,8 @@ def one_host_grows_to_three_and_five_and_returns_to_three(engine):
                 gids = groups(hosts[host.address])
                 shards = sum(owner in gids for owner in cluster.owners())
                 require(7 <= shards <= 12, f"a host has {shards} of 16 shards instead of three fifths")
-                require(sum(cache for cache, _ in memory(host, gids)) <= 600, "the caches exceed the host's")
+                caches, budgets = map(sum, zip(*memory(host, gids), strict=True))
+                require(caches <= 600 and budgets + GATEWAY_BUDGET <= 600, f"{caches} and {budgets} MiB of 600")
 
             for host in cluster.hosts[3:]:
                 cluster.run("host", "remove", host.address)
@@ -166,3 +168,20 @@ def database_that_fills_a_disk_moves_to_a_larger_host_and_to_proxy_mode(engine):
                        capture_output=True, timeout=120)
         require(sharded.get("k") == "v", "the keys still share a hash tag")
         require_values(sharded.host, values)
+
+
+@check(["lmdb"], waits=True)
+def rebalance_by_bytes_keeps_an_operators_move_and_marks_no_shard(engine):
+    with two_groups(engine, shards=8, mode="proxy").up() as cluster:
+        cluster.run("host", "pause")
+        moved = [shard for shard, gid in enumerate(cluster.owners()) if gid == 101]
+        for shard in moved:
+            cluster.move(shard, 100)
+        cluster.wait_settled()
+        kept, released = moved[:3], moved[3:]
+        cluster.run("controller", "unpin", *map(str, released))
+        fill(cluster.host, 32)
+        wait_for("the sizes", lambda: cluster.json("controller", "rebalance", "--by", "bytes", "--dry-run")["moves"])
+        moves = cluster.json("controller", "rebalance", "--by", "bytes")["moves"]
+        require(moves and not any(move["shard"] in kept for move in moves), f"{moves} includes one of {kept}")
+        require(cluster.query()["movedByOperator"] == kept, "the marks have changed")

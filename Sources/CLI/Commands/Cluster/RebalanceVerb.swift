@@ -49,8 +49,10 @@ extension ControllerVerb {
                 return try cluster.format == .json ? writeJSON(plan) : StandardOutput.write(plan.text)
             }
             let moved = try await carryOut(plan, held, client)
-            // Automatic placement has the same goal, so it may move these shards again.
-            if by == .bytes, held.map.isPlacedBySize, !moved.isEmpty { _ = try await client.unpin(moved.map(\.shard)) }
+            if by != .bytes, held.map.isPlacedBySize, !moved.isEmpty {
+                let shards = moved.map(\.shard).sorted().map { "\($0)" }.joined(separator: " ")
+                note("the hosts leave these shards in place until you run `flotilla controller unpin \(shards)`")
+            }
             let isWhole = moved.count == plan.moves.count
             if cluster.format == .json {
                 try confirmJSON(plan.only(moved))
@@ -100,6 +102,8 @@ extension ControllerVerb {
         {
             var shortage: String?
             func allows(_ move: PlannedMove, after earlier: [PlannedMove]) -> Bool {
+                // It would release the shard to automatic placement.
+                if by == .bytes, map.movedByOperator.contains(move.shard) { return false }
                 guard disks?.keepsFaultTolerance(move) != false else { return false }
                 guard let reason = disks?.shortage(for: move, after: earlier, sizes: sizes) else { return true }
                 shortage = reason
@@ -161,6 +165,8 @@ extension ControllerVerb {
                         note("shard \(move.shard): on its way from group \(move.from) to group \(move.to)")
                     case .arrived(let move):
                         moved.append(move)
+                        // Automatic placement has the same goal, so it may move the shard again.
+                        if by == .bytes, held.map.isPlacedBySize { _ = try await client.unpin([move.shard]) }
                         note("shard \(move.shard): moved")
                     case .cameToNothing(let move): note("shard \(move.shard): stays at group \(move.from)")
                     case .isOutdated(let move): note("shard \(move.shard): left out, because the shard map has changed")
