@@ -86,6 +86,40 @@ import Testing
         #expect(Set(shards.map { cluster.map[$0].gid }).count == 4)
     }
 
+    @Test mutating func surplusGroupOutlastsARunningBackup() throws {
+        add(disks: [10_000])
+        try cluster.registry.apply(.remove(host: "h3"))
+        for _ in 0..<100 where Set(cluster.map.shards.map(\.gid)).count == 4 { cluster.run(1) }
+        let emptied = try #require(
+            cluster.map.groups.keys.first { gid in !cluster.map.shards.contains { $0.gid == gid } })
+        cluster.hold = MoveHold(id: [1], holder: "backup", until: .max, waiting: [:])
+        cluster.run(30)
+        // A removal that was planned before the hold began.
+        let record = HostsRecord(revision: 1, document: [])
+        try cluster.execute(.storeHosts(record, joining: [:], leaving: [emptied], placing: ShardPlacement()))
+        #expect(cluster.map.groups.count == 4 && cluster.activities.contains { $0.text.contains("after the backup") })
+        cluster.hold = nil
+        cluster.run(100)
+        #expect(cluster.map.groups.count == 1)
+    }
+
+    @Test mutating func controllerElectionMovesNoData() {
+        add(disks: [100_000])
+        cluster.diskBytes = ["h0": 100_000 << 20, "h1": 100_000 << 20, "h2": 100_000 << 20, "h3": 100_000 << 20]
+        for shard in cluster.map.shardIDs where cluster.map[shard].gid == 100 { cluster.shardBytes[shard] = 2 << 20 }
+        cluster.run(200)
+        cluster.planner = ReplicaPlanner(now: cluster.now)
+        cluster.run(200)
+        #expect(cluster.copiedBytes == 0)
+    }
+
+    @Test mutating func pausedPlacementMeasuresOnceAMinute() {
+        add(disks: [100_000])
+        (cluster.registry.isPaused, cluster.measurements) = (true, 0)
+        cluster.run(600)
+        #expect(cluster.measurements == 10)
+    }
+
     @Test mutating func weightsStillSetTheShares() throws {
         store(Array(repeating: 100, count: 64), onDisksOf: 100_000)
         add(disks: [100_000])
@@ -141,6 +175,16 @@ import Testing
         cluster.run(100)
         #expect(cluster.replicas.count == 6 && cluster.problems().isEmpty)
         #expect(throws: KvError.self) { try setReplicas(1, mayLower: false) }
+    }
+
+    @Test mutating func shorterDelayAppliesToAHostThatIsAlreadyDown() throws {
+        add(disks: [10_000])
+        cluster.down = ["h0"]
+        cluster.run(40)
+        #expect(cluster.controllerHosts.contains("h0"))
+        try cluster.registry.apply(.configure(replicas: nil, replaceAfterSeconds: 30, mayLower: false))
+        cluster.run(10)
+        #expect(cluster.controllerHosts == ["h1", "h2", "h3"])
     }
 
     @Test mutating func raisingDuringAMoveKeepsBothReplicas() throws {

@@ -35,6 +35,8 @@ struct ModelCluster {
     var copiedBytes: UInt64 = 0
     var version: ClusterVersion
     var finishesMigrations = true
+    var hold: MoveHold?
+    var measurements = 0
     var catchesUp = true
     /// Changes each status, given the time.
     var adjust: (inout NodeStatus, UInt64) -> Void = { _, _ in }
@@ -59,7 +61,7 @@ struct ModelCluster {
     func storedBytes(_ host: HostID) -> UInt64 { registry.replicas(on: host).reduce(0) { $0 + dataBytes($1.gid) } }
 
     mutating func execute(_ command: ControllerCommand) throws {
-        map = try #require(try ControllerMachine.execute(command, on: HeldMap(map: map), at: now)).map
+        map = try #require(try ControllerMachine.execute(command, on: HeldMap(map: map, hold: hold), at: now)).map
         map.number += 1
     }
 
@@ -91,8 +93,10 @@ struct ModelCluster {
             if planner.needsSizes(map, now: now) {
                 let sizes = Dictionary(uniqueKeysWithValues: map.shardIDs.map { ($0, shardBytes[$0] ?? 0) })
                 planner.record(sizes: sizes, in: map, now: now)
+                measurements += 1
             }
-            let plan = planner.plan(registry, map: HeldMap(map: map), version: version, statuses: statuses, now: now)
+            let held = HeldMap(map: map, hold: hold)
+            let plan = planner.plan(registry, map: held, version: version, statuses: statuses, now: now)
             (registry, activities) = (plan.registry, plan.activities)
             for action in plan.actions { perform(action) }
             do {

@@ -266,6 +266,8 @@ public struct ControllerMachine: StateMachine {
         case .storeHosts(_, let joining, let leaving, let placement):
             if let placement { next.map.apply(placement, isHeld: isHeld) }
             if !joining.isEmpty { try next.map.join(joining, isHeld: isHeld) }
+            // A running backup copies every group that has served, so the planner must repeat that removal later.
+            let leaving = leaving.filter { placement == nil || !isHeld || next.map.groups[$0]?.hasReported != true }
             if !leaving.isEmpty { try next.map.leave(leaving, isHeld: isHeld, waiting: next.hold?.waiting ?? [:]) }
         case .hold(let id, let holder, let lasts): try next.hold(id, holder, lasts: lasts, at: now)
         case .prolong(let id, let lasts): try next.prolong(id, lasts: lasts, at: now)

@@ -28,8 +28,10 @@ struct BalanceState: Sendable {
     /// A group that the latest measurement has missed, and since when measurements have been incomplete.
     var unmeasured: (gid: GroupID, since: UInt64)?
     var nextPass: UInt64 = 0
+    /// A pass that waits for sizes brings it forward.
+    var nextMeasurement: UInt64 = 0
     /// The topology has changed since the last complete pass.
-    var isAdjusting: Bool = true
+    var isAdjusting: Bool = false
     /// The current pass has started a move.
     var isMoving: Bool = false
     /// The obstacles that the last pass has found.
@@ -53,7 +55,10 @@ struct BalanceState: Sendable {
             events[old.gid == map[shard].gid ? .migrationFailed(shard) : arrival] = now
         }
         rows = map.shards
-        guard exchange(&topology, with: current) != current else { return }
-        (nextPass, isAdjusting, waits, events) = (0, true, [], [:])
+        let previous = exchange(&topology, with: current)
+        guard previous != current else { return }
+        // A controller election alone changes no topology.
+        isAdjusting = previous != nil || map.isBalancePending
+        (nextPass, nextMeasurement, waits, events) = (0, 0, [], [:])
     }
 }

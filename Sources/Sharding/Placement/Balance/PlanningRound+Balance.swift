@@ -7,9 +7,16 @@ extension PlanningRound {
     private static let tolerance: (ample: Double, tight: Double) = (0.2, 0.08)
     /// Size estimates vary by about a write buffer.
     private static let slackBytes: Double = 64 * 1_048_576
+    /// Bounds the time of a round, during which the hosts' reports wait.
+    private static let comparisonsMax: Int = 1 << 20
 
     var isQuiet: Bool { plan.activities.allSatisfy(\.waiting) && plan.leaving.isEmpty }
-    private var batchSize: Int { max(4, usableHosts.count / 2) }
+
+    /// The migrations of one step. The choice of each compares every shard with every group.
+    private var batchSize: Int {
+        let affordable = Self.comparisonsMax / max(1, map.groups.count * map.shardCount)
+        return max(1, min(affordable, max(4, usableHosts.count / 2, map.shardCount / 16)))
+    }
 
     /// Returns whether a pass is due and can take its next step.
     mutating func preparePass() -> Bool {
@@ -31,6 +38,7 @@ extension PlanningRound {
             balance.waits = []
             return true
         }
+        balance.nextMeasurement = now
         if let (gid, since) = balance.unmeasured, now >= since + planner.timing.hostTimeout {
             wait("group \(gid)", "balancing needs the sizes of its shards; see `flotilla group status`")
         } else if plan.activities.isEmpty {
@@ -52,6 +60,7 @@ extension PlanningRound {
         if plan.placement != nil { plan.registry.updateDataShares(groupBytes) }
         let isFinished = balance.waits.isEmpty && ready.isSuperset(of: map.openGroups)
         balance.nextPass = now + (isFinished ? planner.timing.balanceInterval : planner.timing.hostTimeout)
+        balance.nextMeasurement = balance.nextPass
         (balance.isAdjusting, balance.isMoving) = (balance.isAdjusting && !isFinished, false)
     }
 
@@ -82,6 +91,7 @@ extension PlanningRound {
         for source in surplus where isQuiet && planner.views[source] != nil {
             let shards = map.shardIDs.filter { map[$0].gid == source }
             if shards.isEmpty, awaitSettledHosts("group \(source)") {
+                guard !isHeld else { return note("group \(source)", "it leaves the shard map after the backup") }
                 plan.leaving = [source]
                 return note("group \(source)", "leaving the shard map")
             }

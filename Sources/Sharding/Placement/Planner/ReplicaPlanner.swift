@@ -3,9 +3,8 @@ package import Keyspace
 
 /// Places and heals replicas. Each term of the controller has a new planner, so an election restarts all timers.
 ///
-/// For each round, read the registry, then query the nodes at `addresses(in:)`, measure the shards if
-/// `needsSizes`, and call `plan`. Times are monotonic
-/// milliseconds. docs/internals/hosts.md gives the safety rules.
+/// For each round, read the registry, then query the nodes at `addresses(in:)`, measure the shards if `needsSizes`, and
+/// call `plan`. Times are monotonic milliseconds. docs/internals/hosts.md gives the safety rules.
 package struct ReplicaPlanner: Sendable {
     package struct Timing: Sendable {
         /// A host without a report for this long is down.
@@ -75,8 +74,7 @@ package struct ReplicaPlanner: Sendable {
     }
 
     package func needsSizes(_ map: ShardMap, now: UInt64) -> Bool {
-        now >= balance.nextPass && map.moves.isEmpty
-            && balance.measuredAt.map { now < $0 + timing.hostTimeout / 2 } != true
+        now >= max(balance.nextPass, balance.nextMeasurement) && map.moves.isEmpty
     }
 
     /// - Parameter sizes: in bytes, of the shards whose groups have responded.
@@ -85,6 +83,7 @@ package struct ReplicaPlanner: Sendable {
         let missed = map.shardIDs.first { sizes[$0] == nil && map[$0].gid != .none }
         balance.unmeasured = missed.map { (map[$0].gid, balance.unmeasured?.since ?? now) }
         if sizes.count == map.shardCount { balance.measuredAt = now }
+        balance.nextMeasurement = now + timing.balanceInterval
     }
 
     /// - Parameter statuses: of the nodes of this cluster that responded.
