@@ -38,8 +38,8 @@ package struct HostMemory: Sendable, Equatable {
         var weights = groups.filter { $0.gid == gid || $0.staying.contains { $0.host == host } }.map(\.weight)
         // The host expects more of the new groups, so that it need not restart its first replicas.
         let expected = groups.allSatisfy(\.isJoined) ? 1 : min(registry.settings.replicas, groups.count)
-        weights += Array(repeating: ManagedGroup.averageShare, count: max(0, expected - weights.count))
         let own = registry[group: gid]?.weight ?? 0
+        weights += Array(repeating: own == 0 ? 0 : ManagedGroup.averageShare, count: max(0, expected - weights.count))
         func part(of total: Int, atLeast least: Int) -> Int {
             let divided = max(0, total - least * weights.count)
             return least + divided * own / max(1, weights.reduce(0, +))

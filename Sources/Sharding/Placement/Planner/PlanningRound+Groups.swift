@@ -116,6 +116,9 @@ extension PlanningRound {
             return true
         }
         let count = isFirst ? missing : fitting(missing)
+        // If no group has two shards with data, balancing moves replicas, and the new groups stay empty.
+        let dataShards = map.shardIDs.count(where: balance.hasData)
+        let startsEmpty = !isFirst && plan.placement != nil && dataShards > 0 && dataShards == groupsWithData.count
         for index in 0..<count {
             while map.groups[GroupID(registry.nextGroupID)] != nil
                 || registry[group: GroupID(registry.nextGroupID)] != nil
@@ -131,6 +134,7 @@ extension PlanningRound {
                 wait("cluster", "cannot create a group: \(reason)")
                 return index > 0
             }
+            if startsEmpty { plan.registry[group: group.gid]?.dataShare = 0 }
             plan.registry.nextGroupID += 1
             load[host.id, default: 0] += 1
             note(group.name, "starting on \(host.address)")
