@@ -44,7 +44,9 @@ struct GroupDiagnosis {
             add(.noLeader, "no leader", quorumRemedy)
             return problems
         }
-        if leader.refusesWrites {
+        // A group without shards gets no writes.
+        let ownsShards = group.gid == .controller || observation.map?.shards.contains { $0.gid == group.gid } != false
+        if leader.refusesWrites, ownsShards {
             add(
                 .writesRefused, "writes are refused for lack of disk space",
                 "delete keys, or free disk space" + fullestDisk)
@@ -120,7 +122,8 @@ struct GroupDiagnosis {
     private static func replicationRemedy(_ overview: HostOverview) -> String {
         let running = overview.hosts.filter { $0.status == .up }
         guard running.count < overview.settings.replicas else { return "run `flotilla host resume --wait`" }
-        return "add hosts until \(overview.settings.replicas) are up, each with "
+        let restart = overview.hosts.contains { $0.status == .down } ? "start the hosts that are down, or " : ""
+        return "\(restart)add hosts until \(overview.settings.replicas) are up, each with "
             + "`flotilla start --data-dir DIR --listen HOST:PORT --join \(running.first?.address ?? "HOST:PORT")`"
     }
 

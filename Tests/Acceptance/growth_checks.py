@@ -84,9 +84,15 @@ def hosts_return_at_new_addresses_and_lower_their_replica_count(engine):
         cluster.join = cluster.endpoints = ",".join(host.address for host in cluster.hosts)
         require_refusal(cluster.host.refusal(), 64, f"--moved {pairs[0]}")
         typo = f"{pairs[0]},127.0.0.1:7=127.0.0.1:207"
-        require_refusal(cluster.host.refusal("--moved", typo), 64, "names 127.0.0.1:7,")
+        require_refusal(cluster.host.refusal("--moved", typo), 64, "has 127.0.0.1:7=127.0.0.1:207,")
         cluster.node_options += ["--moved", ",".join(pairs)]
+        mistyped = f"{pairs[2].split('=')[0]}=127.0.0.1:207"
+        cluster.host.flags = ["--moved", ",".join([*pairs[:2], mistyped])]
         cluster.start()
+        cluster.host.wait_for_log(f"--moved has {mistyped},")
+        cluster.host.kill(signal.SIGTERM)
+        cluster.host.flags = []
+        cluster.host.start()
         wait_healthy(cluster)
         require_pairs(cluster)
 

@@ -62,6 +62,36 @@ import Testing
         #expect(Array(cluster.map.groups.keys) == [100] && share(100, on: "h0") == before)
     }
 
+    @Test mutating func groupsBesideASmallDatabaseStartWithTheSmallestShare() {
+        store([50], onDisksOf: 10_000)
+        cluster.add()
+        var caches: Set<Int> = []
+        for _ in 0..<100 {
+            cluster.run(1)
+            for replica in cluster.replicas where replica.gid > 100 {
+                caches.insert(share(replica.gid, on: replica.host ?? "").cache)
+            }
+        }
+        #expect(caches == [32] && share(100, on: "h0").cache == 504)
+    }
+
+    @Test mutating func fullDiskRefusesNoWritesOfAGroupWithoutShards() throws {
+        add(disks: [10_000])
+        try cluster.execute(.weigh([101: .zero]))
+        cluster.run(10)
+        cluster.adjust = { status, _ in status.refusesWrites = [100, 101].contains(status.gid) }
+        #expect(cluster.health().problems.filter { $0.kind == .writesRefused }.map(\.groupId) == [100])
+    }
+
+    @Test mutating func replacementIsPromisedOnlyWithASpareHost() {
+        cluster.down = ["h2"]
+        cluster.run(20)
+        #expect(cluster.waits.contains(" s if you add a host"))
+        cluster.add()
+        cluster.run(5)
+        #expect(cluster.waits.contains("replaced in") && !cluster.waits.contains("if you add a host"))
+    }
+
     @Test(arguments: [[10_000], [10_000, 10_000, 10_000], [5_000, 12_000]] as [[UInt64]])
     mutating func disksEndEquallyFullAndStaySo(disks: [UInt64]) throws {
         store(Array(repeating: 120, count: 64), onDisksOf: 10_000)

@@ -27,6 +27,7 @@ package actor HostAgent {
     private(set) var appliedRevision: UInt64?
     private var deleting: Set<String> = []
     private var saveProblem: String?
+    private var movedProblem: String?
     package private(set) var gateway: Gateway?
     private(set) var monitor: ReadinessMonitor?
 
@@ -91,6 +92,8 @@ package actor HostAgent {
     func follow(_ stored: HostRegistry) {
         directory.contents.registry = stored
         if stored[host: id]?.address == options.address { directory.contents.address = options.address }
+        let problem = options.moved.unknownPair(in: stored)
+        if exchange(&movedProblem, with: problem) == nil, let problem { log.error("\(problem)") }
         let registry = options.moved.applied(to: stored)
         contact.changedAt = monotonicTime()
         save()

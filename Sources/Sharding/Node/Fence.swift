@@ -74,7 +74,10 @@ package struct Fence: Sendable, Equatable {
             on empty directories if that is not done yet (`flotilla snapshot dump DIR` can still read the old keys)
             """
         case .removed?:
-            "this node is fenced and serves nothing, because group \(gid) continues with other members; stop it"
+            """
+            this node is fenced and serves nothing, because group \(gid) continues with other members; stop it, \
+            unless its address has just changed and it is still catching up
+            """
         }
     }
 

@@ -48,13 +48,17 @@ package struct AddressChanges: Sendable, Equatable {
         return registry
     }
 
+    /// Describes a pair of which neither address belongs to a host. A wrong new address appears once that host has moved.
+    package func unknownPair(in stored: HostRegistry) -> String? {
+        let known = stored.hosts.map(\.address)
+        return newByOld.sorted(by: <).first { !known.contains($0.key) && !known.contains($0.value) }.map {
+            "--moved has \($0)=\($1), but the hosts are \(known.joined(separator: ", ")); start this host with a corrected list"
+        }
+    }
+
     /// Why the host cannot take its new address.
     package func problem(of id: HostID, at address: String, in stored: HostRegistry) -> String? {
-        let known = stored.hosts.map(\.address)
-        if let (old, _) = newByOld.sorted(by: <).first(where: { !known.contains($0.key) && !known.contains($0.value) })
-        {
-            return "--moved names \(old), but the hosts are \(known.joined(separator: ", "))"
-        }
+        if let problem = unknownPair(in: stored) { return problem }
         var others = applied(to: stored)
         others[host: id] = nil
         return stored.conflict(moving: id, to: address) ?? others.conflict(withNewHost: address)

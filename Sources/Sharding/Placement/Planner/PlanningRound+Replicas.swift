@@ -83,11 +83,13 @@ extension PlanningRound {
         if report(of: replica)?.condition == .running, missing < planner.timing.hostTimeout {
             return note(group.name, "\(subject) is not ready")
         }
+        let hasHost = !freeHosts(for: group, replacing: replica).isEmpty || host(of: replica).map(isDown) == false
         let outlook =
             isMassOutage
             ? "healing is paused because \(outage.down) of \(outage.total) hosts are down; start them, or run "
                 + "`flotilla host remove HOST` for those that are lost"
             : "it is replaced in \((replaceAfter - min(missing, replaceAfter) + 999) / 1_000) s"
+                + (hasHost ? "" : " if you add a host")
         wait(group.name, "\(subject) does not respond; \(outlook)")
     }
 
