@@ -72,7 +72,8 @@ import Testing
                 caches.insert(share(replica.gid, on: replica.host ?? "").cache)
             }
         }
-        #expect(caches == [32] && share(100, on: "h0").cache == 504)
+        #expect(caches == [32])
+        #expect(cluster.registry[group: 100]?.replicas.map { share(100, on: $0.host ?? "").cache } == [504, 504, 504])
     }
 
     @Test mutating func fullDiskRefusesNoWritesOfAGroupWithoutShards() throws {
@@ -80,7 +81,10 @@ import Testing
         try cluster.execute(.weigh([101: .zero]))
         cluster.run(10)
         cluster.adjust = { status, _ in status.refusesWrites = [100, 101].contains(status.gid) }
-        #expect(cluster.health().problems.filter { $0.kind == .writesRefused }.map(\.groupId) == [100])
+        var observation = cluster.observation()
+        observation.map = cluster.map
+        let problems = ClusterHealth(observation, earlier: nil).problems
+        #expect(problems.filter { $0.kind == .writesRefused }.map(\.groupId) == [100])
     }
 
     @Test mutating func replacementIsPromisedOnlyWithASpareHost() {
