@@ -22,6 +22,8 @@ struct ExpiryModel {
     var lastUntrusted: [GroupID: UInt64] = [:]
     /// Until then, leaders report the time bounds of clocks that disagree.
     var uncertainUntil: UInt64 = 0
+    /// Shards that arrived under wide time bounds. Before cluster version 5, their clocks can stand still.
+    var stalled: Set<ShardID> = []
 }
 
 /// Expiry as a node executes it, its faults, and its invariants.
@@ -95,7 +97,13 @@ extension World {
         for trim in trims { noteTrim(of: trim.key, to: trim.expiry, by: gid) }
         try checkTrimLimit(of: entry, keys: trims.map(\.key))
         let isFinalized: Bool = initialVersion.supports(.timeBounds) || expiries.finalized.contains(gid)
-        switch (try? GroupCommand(encoded: entry.payload), reply) {
+        let command = try? GroupCommand(encoded: entry.payload)
+        if case .activate(let arriving, _)? = command, !initialVersion.supports(.shardClockRestarts),
+            TimeBounds(prefixOf: entry.payload)?.isNarrow == false
+        {
+            expiries.stalled.insert(arriving.shard)
+        }
+        switch (command, reply) {
         case (.activateVersion?, .stepped): expiries.finalized.insert(gid)
         case (.freeze(let shard, _)?, .stepped), (.activate(let shard, _)?, .stepped):
             dropVoidPromises(of: shard.shard, in: gid)
@@ -171,7 +179,7 @@ extension World {
     mutating func checkExpiry(of read: KvTransaction, _ outcome: KvOutcome, in shard: ShardID, _ node: Int) throws {
         try checkNotEarly(shard, at: outcome.time, in: nodes[node].group)
         guard isHealed, !isEnding, !knobs.isSlow, initialVersion.supports(.timeBounds), expiries.lastUntrusted.isEmpty,
-            groups[nodes[node].group].ailing == nil
+            groups[nodes[node].group].ailing == nil, !expiries.stalled.contains(shard)
         else { return }
         for case (let step, .value(_, let expiry?, _)) in zip(read.steps, outcome.answers) {
             guard let promise = expiries.promises[shard]?.first(where: { $0.key == step.key && $0.expiry == expiry }),
