@@ -72,6 +72,8 @@ var targets: [Target] = [
     .systemLibrary(
         name: "FlotillaCSQLite", path: "Sources/Engines/SQLite/CSQLite", pkgConfig: "sqlite3",
         providers: [.apt(["libsqlite3-dev"])]),
+    .systemLibrary(
+        name: "FlotillaCZstd", path: "Sources/Engines/CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
     .target(name: "FlotillaCChecksum", path: "Sources/Engines/CChecksum"),
     // What RocksDB keeps its newest rows in.
     .target(
@@ -118,13 +120,16 @@ var targets: [Target] = [
     .target(
         name: "Engines",
         dependencies: [
-            "Bytes", "FlotillaCChecksum", "Identifiers",
+            "Bytes", "FlotillaCChecksum", "FlotillaCZstd", "Identifiers",
             .target(name: "FlotillaCMemtable", condition: .when(traits: ["RocksDB"])),
             .target(name: "FlotillaCRocksDB", condition: .when(traits: ["RocksDB"])),
             .target(name: "FlotillaCLMDB", condition: .when(traits: ["LMDB"])),
             .target(name: "FlotillaCSQLite", condition: .when(traits: ["SQLite"])),
         ],
-        exclude: ["CChecksum", "Conformance", "LMDB/CLMDB", "RocksDB/CMemtable", "RocksDB/CRocksDB", "SQLite/CSQLite"],
+        exclude: [
+            "CChecksum", "CZstd", "Conformance", "LMDB/CLMDB", "RocksDB/CMemtable", "RocksDB/CRocksDB",
+            "SQLite/CSQLite",
+        ],
         swiftSettings: settings),
     .target(
         name: "EngineConformance", dependencies: ["Engines"], path: "Sources/Engines/Conformance",
@@ -296,9 +301,13 @@ var targets: [Target] = [
         path: "Sources/CLI/Support", swiftSettings: settings),
     // `flotilla snapshot`: the commands on them, each of which reads in a child process.
     .target(
+        name: "FlotillaBackup",
+        dependencies: ["Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "Keyspace"],
+        path: "Sources/Backup", swiftSettings: unoptimized),
+    .target(
         name: "FlotillaInspectCommands",
         dependencies: [
-            "FlotillaDataModel",
+            "FlotillaBackup", "FlotillaDataModel",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
         ],
         path: "Sources/CLI/Inspect", swiftSettings: settings),
@@ -325,7 +334,7 @@ var targets: [Target] = [
     .target(
         name: "FlotillaRestoreCommands",
         dependencies: [
-            "FlotillaDataModel",
+            "FlotillaBackup", "FlotillaDataModel",
             "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "RaftLog", "Engines",
             argumentParser,
         ],
@@ -481,7 +490,7 @@ if !coreOnly {
             name: "FlotillaHost",
             dependencies: [
                 "Client", "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement",
-                "FlotillaTransfer",
+                "FlotillaBackup", "FlotillaTransfer",
                 "FlotillaServer", "FlotillaSharding", "Keyspace", "RaftLog", "Wire", grpcCore, grpcProtobuf, logging,
             ], path: "Sources/Server/Host", swiftSettings: unoptimized),
         .testTarget(
@@ -535,7 +544,7 @@ if !coreOnly {
             name: "FlotillaCommands",
             dependencies: [
                 "FlotillaClientCommands", "FlotillaOpenSSL", "FlotillaHost", "FlotillaPlacement", "FlotillaTelemetry",
-                "FlotillaDataModel",
+                "FlotillaBackup", "FlotillaDataModel",
                 "FlotillaCYAML", "FlotillaHealth", "FlotillaTransfer",
                 "FlotillaAuth", "FlotillaTLS",
                 "FlotillaHTTPService", "Bytes", "FlotillaBench", "Client", "FlotillaCommandSupport",

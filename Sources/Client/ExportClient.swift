@@ -35,6 +35,9 @@ public final class ExportClient: Sendable {
     /// Making the export of a large group takes its time.
     private static let openTimeout: Duration = .seconds(600)
     private static let scannedBytesPerSecondMin: UInt64 = 4 << 20
+    private static let cutLeaderTimeout: Duration = .seconds(15)
+    /// Two steps take less time than a checkpoint lasts.
+    private static let cutTimeout: Duration = .seconds(2)
     /// A node that sends nothing for so long counts as gone.
     private let idleMax: Duration
     private let connections: ConnectionPool
@@ -68,6 +71,14 @@ public final class ExportClient: Sendable {
     public func openFromLeader(
         _ addresses: [String], gid: GroupID, clusterID: [UInt8], patience: Duration = .seconds(30)
     ) async throws(ClientError) -> GroupCopy {
+        try await callLeader(addresses, gid: gid, patience: patience) {
+            try await open($0, gid, clusterID, fromLeader: true)
+        }
+    }
+
+    private func callLeader<Response>(
+        _ addresses: [String], gid: GroupID, patience: Duration, _ request: (String) async throws -> Response
+    ) async throws(ClientError) -> Response {
         let end = ContinuousClock.now + patience
         let title = gid == .controller ? "the controller" : "group \(gid)"
         var leader: String?
@@ -76,7 +87,7 @@ public final class ExportClient: Sendable {
             var call = LeaderCall(addresses, first: leader)
             var handshakes: HandshakeFailures = HandshakeFailures()
             while let address = call.next(), ContinuousClock.now < end, !Task.isCancelled {
-                do { return try await open(address, gid, clusterID, fromLeader: true) } catch {
+                do { return try await request(address) } catch {
                     last = Self.failure(error, at: address)
                     if case .handshake(let message)? = Rejection(error) {
                         handshakes.failed(at: address, message)
@@ -96,13 +107,13 @@ public final class ExportClient: Sendable {
     }
 
     private func open(
-        _ address: String, _ gid: GroupID, _ clusterID: [UInt8], fromLeader: Bool
+        _ address: String, _ gid: GroupID, _ clusterID: [UInt8], fromLeader: Bool, checkpoint: UInt64 = 0
     ) async throws -> GroupCopy {
         var request = Flotilla_V1_OpenExportRequest()
         request.newestVersion = ClusterVersion.newest.rawValue
         request.clusterID = Data(clusterID)
         request.gid = gid.rawValue
-        request.copy.fromLeader = fromLeader
+        (request.copy.fromLeader, request.copy.checkpoint) = (fromLeader, checkpoint)
         request.receivers = streams ? 1 : 0
         guard let endpoint = Address(toCall: address) else { throw Self.noAddress(address) }
         let peer = try peer(address)
@@ -183,6 +194,57 @@ public final class ExportClient: Sendable {
         request.gid = copy.gid.rawValue
         request.id = copy.id
         _ = try? await peer(copy.address).closeExport(request, options: .flotilla(timeout: .seconds(2)))
+    }
+
+    /// Keeps an export from expiring while its reader waits.
+    package func keepOpen(_ copy: GroupCopy) async {
+        _ = try? await read(copy, family: 0, file: 0, offset: .max, length: 1)
+    }
+
+    // MARK: - Cuts
+
+    package func findCutLeader(among addresses: [String], gid: GroupID, clusterID: [UInt8]) async throws(ClientError)
+        -> String
+    {
+        try await callLeader(addresses, gid: gid, patience: Self.cutLeaderTimeout) {
+            _ = try await cut(.unspecified, gid, clusterID, at: $0)
+            return $0
+        }
+    }
+
+    /// Returns the index of the checkpoint.
+    package func pinCut(of gid: GroupID, clusterID: [UInt8], at address: String) async throws(ClientError) -> UInt64 {
+        do { return try await cut(.pin, gid, clusterID, at: address) } catch { throw Self.failure(error, at: address) }
+    }
+
+    package func confirmCut(_ index: UInt64, of gid: GroupID, clusterID: [UInt8], at address: String)
+        async throws(ClientError)
+    {
+        do { _ = try await cut(.confirm, gid, clusterID, at: address, index: index) } catch {
+            throw KvError(carriedBy: error).map { ClientError(.unavailable, $0.message) }
+                ?? Self.failure(error, at: address)
+        }
+    }
+
+    package func open(checkpoint: UInt64, of gid: GroupID, clusterID: [UInt8], at address: String)
+        async throws(ClientError) -> GroupCopy
+    {
+        do { return try await open(address, gid, clusterID, fromLeader: false, checkpoint: checkpoint) } catch {
+            throw Self.failure(error, at: address)
+        }
+    }
+
+    private func cut(
+        _ step: Flotilla_V1_CutRequest.Step, _ gid: GroupID, _ clusterID: [UInt8], at address: String, index: UInt64 = 0
+    ) async throws -> UInt64 {
+        var request = Flotilla_V1_CutRequest()
+        (request.party.clusterID, request.party.gid) = (Data(clusterID), gid.rawValue)
+        (request.step, request.index) = (step, index)
+        do {
+            return try await peer(address).cut(request, options: .flotilla(timeout: Self.cutTimeout)).index
+        } catch let error as RPCError where error.code == .unimplemented {
+            throw ClientError(.failedPrecondition, "\(address) runs an earlier release; upgrade it")
+        }
     }
 
     private static func noAddress(_ text: String) -> ClientError {

@@ -5,6 +5,8 @@ package import Wire
 
 /// Asks single nodes about themselves and their group's membership.
 public final class StatusClient: Sendable {
+    private static let silenceMax: Duration = .seconds(10)
+
     let connections: ConnectionPool
     let timeout: Duration
 
@@ -28,6 +30,27 @@ public final class StatusClient: Sendable {
             (request.brief, request.checkRestart) = (true, true)
             let response = try await Flotilla_V1_Status.Client(wrapping: client).node(request, options: options)
             return response.restartProblem.isEmpty ? nil : response.restartProblem
+        }
+    }
+
+    /// Ends a long request with `unavailable` if its node stops responding to other requests.
+    package func whileResponding<Response: Sendable>(
+        _ address: String, _ request: @escaping @Sendable () async throws -> Response
+    ) async throws -> Response {
+        guard let endpoint = Address(toCall: address) else { return try await request() }
+        return try await withThrowingTaskGroup(of: Response.self) { [connections] tasks in
+            tasks.addTask { try await request() }
+            tasks.addTask {
+                var seenAt = ContinuousClock.now
+                while seenAt.duration(to: .now) < Self.silenceMax {
+                    try await Task.sleep(for: .seconds(1))
+                    if await Liveness(connections: connections).isAlive(endpoint) { seenAt = .now }
+                }
+                throw ClientError(.unavailable, "\(address) has stopped responding")
+            }
+            defer { tasks.cancelAll() }
+            guard let response = try await tasks.next() else { throw CancellationError() }
+            return response
         }
     }
 

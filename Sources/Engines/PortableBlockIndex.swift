@@ -16,6 +16,7 @@ package final class PortableBlockIndex {
 
     private let family: PortableFamily
     private var files: [[Block]?]
+    private var frames: [Int: [Range<Int>]] = [:]
     private var last: (file: Int, block: Int, chunk: PortableFamily.Chunk)?
 
     package init(_ family: PortableFamily) {
@@ -46,7 +47,7 @@ package final class PortableBlockIndex {
                     records: UInt32(record + 1 - first), checksum: chunk.bytes[bytes].withUnsafeBytes { crc32c($0) }))
             (first, start) = (record + 1, bytes.upperBound)
         }
-        files[file] = blocks
+        (files[file], frames[file]) = (blocks, chunk.frames)
         return blocks
     }
 
@@ -57,13 +58,26 @@ package final class PortableBlockIndex {
         let header = ByteWriter.bytes {
             for word in [block.records, UInt32(block.bytes.count), block.checksum] { $0.fixed32(word) }
         }
-        let body = UnsafeMutableRawBufferPointer.allocate(byteCount: block.bytes.count, alignment: 8)
-        defer { body.deallocate() }
-        let count = try FilePieces(reading: path, from: UInt64(block.bytes.lowerBound)).read(into: body)
-        let chunk = try PortableFamily.Chunk(
-            PortableChunk.magic + header + UnsafeRawBufferPointer(rebasing: body[..<count]), path: path)
+        let body = try bytes(block.bytes, ofChunkAt: path, frames: frames[file] ?? [])
+        let chunk = try PortableFamily.Chunk(PortableChunk.magic + header + body, path: path)
         last = (file, number, chunk)
         return chunk
+    }
+
+    private func bytes(_ range: Range<Int>, ofChunkAt path: String, frames: [Range<Int>]) throws(EngineError)
+        -> ArraySlice<UInt8>
+    {
+        if frames.isEmpty { return try read(range, of: path)[...] }
+        let (first, skipped) = range.lowerBound.quotientAndRemainder(dividingBy: CompressedChunk.frameBytes)
+        let last = (range.upperBound - 1) / CompressedChunk.frameBytes
+        let stored = try read(frames[first].lowerBound..<frames[last].upperBound, of: path)
+        return try CompressedChunk.expand(frames: stored[...], place: path).chunk.dropFirst(skipped).prefix(range.count)
+    }
+
+    private func read(_ range: Range<Int>, of path: String) throws(EngineError) -> [UInt8] {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: range.count, alignment: 8)
+        defer { buffer.deallocate() }
+        return Array(buffer[..<(try FilePieces(reading: path, from: UInt64(range.lowerBound)).read(into: buffer))])
     }
 
     private final class BlockCursor: Cursor {

@@ -7,13 +7,14 @@ public enum PortableChunk {
     static let headerBytes = 16
 
     /// Shows every record in order, after the checksum has been verified. Garbage of any kind is `corruption`.
+    /// It also accepts a compressed chunk from an archive.
     public static func decode(
         _ bytes: [UInt8],
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(EngineError) -> Void
     ) throws(EngineError) {
         let damaged = EngineError.corruption(place: "portable chunk")
         var failure: EngineError?
-        bytes.withUnsafeBytes { all in
+        try CompressedChunk.expand(bytes, place: "portable chunk").chunk.withUnsafeBytes { all in
             do throws(EngineError) { try decode(all, damaged, body) } catch { failure = error }
         }
         if let failure { throw failure }

@@ -21,10 +21,13 @@ public final class PortableFamily {
     /// The records of one chunk, found by number.
     final class Chunk {
         let bytes: [UInt8]
+        /// The positions of a compressed file's frames.
+        let frames: [Range<Int>]
         private var records: [(offset: Int, keyCount: Int, valueCount: Int)] = []
 
-        init(_ bytes: [UInt8], path: String) throws(EngineError) {
-            self.bytes = bytes
+        init(_ file: [UInt8], path: String) throws(EngineError) {
+            let (bytes, frames) = try CompressedChunk.expand(file, place: path)
+            (self.bytes, self.frames) = (bytes, frames)
             var records: [(offset: Int, keyCount: Int, valueCount: Int)] = []
             var failure: EngineError?
             bytes.withUnsafeBytes { all in

@@ -17,7 +17,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
         case controllerUnavailable, noLeader, shardsUnserved, writesRefused, replicasDisagree
         case underReplicated, hostDown, replicaUnready, alarm, diskFull, controllerUnreachable, clockJump, backupFailing
         case singleVoter, emptyHostDown, directorySetAside, placementWaiting, backupPaused, diskFilling, certificate
-        case upgradeUnfinished, shardTooLarge
+        case upgradeUnfinished, shardTooLarge, backupTarget, backupLost, backupInconsistent
 
         package var severity: Severity {
             switch self {
@@ -26,7 +26,7 @@ package struct HealthProblem: Sendable, Equatable, Encodable {
                 .backupFailing:
                 .degraded
             case .singleVoter, .emptyHostDown, .directorySetAside, .placementWaiting, .backupPaused, .diskFilling,
-                .certificate, .upgradeUnfinished, .shardTooLarge:
+                .certificate, .upgradeUnfinished, .shardTooLarge, .backupTarget, .backupLost, .backupInconsistent:
                 .warning
             }
         }

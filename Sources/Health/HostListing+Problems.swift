@@ -7,7 +7,7 @@ extension HostListing {
         let waits = overview.activities.filter(\.waiting).map {
             HealthProblem(.placementWaiting, $0.subject, $0.text, remedy: remedy)
         }
-        return overview.hosts.flatMap(problems(of:)) + waits + [backupProblem(now: now)].compactMap(\.self)
+        return overview.hosts.flatMap(problems(of:)) + waits + backupProblems(now: now)
     }
 
     private func problems(of host: HostOverview.Host) -> [HealthProblem] {
@@ -39,17 +39,20 @@ extension HostListing {
             remedy: reading + "delete the directory when you no longer need it")
     }
 
-    private func backupProblem(now: UInt64) -> HealthProblem? {
-        if registry.backup?.isPaused == true {
-            return HealthProblem(
-                .backupPaused, "backup", "the schedule is paused", remedy: "run `flotilla backup schedule resume`")
-        }
-        return registry.backup?.problem(now: now).map {
-            HealthProblem(
-                .backupFailing, "backup", $0,
-                remedy: "give every host free disk space and write access to the backup target, or choose another "
-                    + "target with `flotilla backup schedule --to DIR`")
-        }
+    private func backupProblems(now: UInt64) -> [HealthProblem] {
+        let paused = HealthProblem(
+            .backupPaused, "backup", "the schedule is paused", remedy: "run `flotilla backup schedule resume`")
+        return (registry.backup?.isPaused == true ? [paused] : [])
+            + registry.backupProblems(now: now).map { problem in
+                let kind: HealthProblem.Kind =
+                    switch problem.kind {
+                    case .failing: .backupFailing
+                    case .target: .backupTarget
+                    case .lost: .backupLost
+                    case .inconsistent: .backupInconsistent
+                    }
+                return HealthProblem(kind, "backup", problem.text, remedy: problem.remedy)
+            }
     }
 }
 

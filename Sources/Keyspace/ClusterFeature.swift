@@ -55,6 +55,10 @@ package enum ClusterFeature: CaseIterable, Sendable {
     case placementBySize
     /// The replica count and the replacement delay change after `init`.
     case hostSettings
+    /// Archives store their chunks compressed.
+    case compressedArchives
+    /// The backup schedule records the hosts' checks of its target, requested backups, and retention by age.
+    case backupChecks
 
     /// The cluster version that introduced the feature.
     package var version: ClusterVersion {
@@ -65,7 +69,7 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .groupScans, .movePriority, .managedHosts, .watch, .longKeys, .bulkCommands: .v4
         case .largeResults, .scriptConfirmation, .requestBudgets, .scriptTimes, .writeAllowances: .v4
         case .collectionMaintenance, .scriptBatches, .wakeBatches, .keyspaceNotifications: .v4
-        case .shardClockRestarts, .placementBySize, .hostSettings: .v5
+        case .shardClockRestarts, .placementBySize, .hostSettings, .compressedArchives, .backupChecks: .v5
         }
     }
 
@@ -102,6 +106,8 @@ package enum ClusterFeature: CaseIterable, Sendable {
         case .shardClockRestarts: "restarting a shard's clock"
         case .placementBySize: "placement by size"
         case .hostSettings: "changing the cluster's settings"
+        case .compressedArchives: "a compressed backup"
+        case .backupChecks: "this change of the backup schedule"
         }
     }
 }

@@ -2,6 +2,8 @@
 /// Holds take at most a fifth of the time, however often they are requested.
 package struct ProposalHold: Sendable {
     package static let durationMax: Milliseconds = 250
+    /// The longest time from the start of a hold until the next one may start.
+    package static let periodMax: Milliseconds = (1 + restFactor) * durationMax
     private static let restFactor: Milliseconds = 4
 
     private var last: Range<Milliseconds> = 0..<0

@@ -28,7 +28,7 @@ KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
 # All other RPCs are for nodes.
 HOST_RPCS = {"List": MONITOR, "Change": ADMIN, "Initialize": ADMIN}
 # Only a host serves these. gateway_checks.py calls them.
-HOST_ONLY = {"Initialize", "Identify", "Claim", "InspectBackup"}
+HOST_ONLY = {"Initialize", "Identify", "Claim", "InspectBackup", "RunBackupTask"}
 RPCS = [
     (USER, "Session Call WhoAmI Query Cluster Watch"),
     (MONITOR, "Node Members GetCompaction"),
@@ -36,7 +36,7 @@ RPCS = [
         ADMIN,
         "SetMovePriority "
         "List Change Join Leave Move GiveUp Pin Unpin Weigh Hold Release ChangeMembers Prepare Activate "
-        "RebuildMap Check ReadControllerState ReadExport FinishExport CloseExport TransferLeader Compact",
+        "RebuildMap Check ReadControllerState ReadExport FinishExport CloseExport Cut TransferLeader Compact",
     ),
 ]
 

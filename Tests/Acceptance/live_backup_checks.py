@@ -397,7 +397,7 @@ def a_copy_needs_space_only_at_its_destination(engine):
                 cluster.run("kv", "put", f"key{number}", "-", stdin=value.encode())
             out = os.path.join(small, "saved")
             code, _, err = save(cluster, node.address, out)
-            require(code == 1 and "has only" in err and not os.path.exists(out), f"no room here: exit {code}: {err}")
+            require(code == 1 and "space" in err and not os.path.exists(out), f"no room here: exit {code}: {err}")
             # While it takes writes it may have no room for a copy.
             for number in range(4, 60):
                 cluster.run("kv", "put", f"key{number}", "-", stdin=value.encode())

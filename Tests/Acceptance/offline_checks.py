@@ -26,13 +26,17 @@ def require_owner(directory, after):
 @check(["rocksdb"])
 def offline_paths_refuse_urls(engine):
     with Cluster(engine) as cluster:
-        for command in ("cert create-ca --certs-dir", "backup create --from node --out",
-                        "snapshot save --from node --out",
-                        "snapshot convert --from node --engine lmdb --to", "snapshot restore --out new --from",
-                        "snapshot verify", "group recover --db"):
+        outputs = ("backup create --from node --out", "snapshot save --from node --out",
+                   "snapshot convert --from node --engine lmdb --to")
+        others = ("cert create-ca --certs-dir", "snapshot restore --out new --from", "snapshot verify",
+                  "group recover --db")
+        cases = [(command, "gs://b/x", "URL") for command in outputs + others]
+        cases += [(command, "-", "standard output") for command in outputs]
+        cases += [(outputs[0], "s3://b/x", "local --out"), (outputs[1], "s3://b/x", "URL")]
+        for command, path, cause in cases:
             done = subprocess.run(
-                [PROGRAM, *command.split(), "s3://b/x"], cwd=cluster.path, capture_output=True, text=True, timeout=60)
-            require(done.returncode == 64 and "URL" in done.stderr, f"{command}: exit {done.returncode}: {done.stderr}")
+                [PROGRAM, *command.split(), path], cwd=cluster.path, capture_output=True, text=True, timeout=60)
+            require(done.returncode == 64 and cause in done.stderr, f"{command}: exit {done.returncode}: {done.stderr}")
         require(not os.listdir(cluster.path), "a directory was created")
 
 

@@ -53,9 +53,10 @@ def wait_same_list(cluster, host, kind):
 @check(["rocksdb"], waits=True)
 def failing_backups_appear_in_every_view(engine):
     with one_host(engine).up() as cluster:
-        target = Path(cluster.path, "file")
-        target.touch()
-        cluster.run("backup", "schedule", "--every", "1s", "--keep", "1", "--to", f"{target}/backups")
+        target = Path(cluster.path, "share")
+        cluster.run("backup", "schedule", "--every", "1s", "--keep", "1", "--to", str(target))
+        wait_for("a check of the target", lambda: cluster.probe.hosts()["registry"]["backup"]["checks"])
+        target.rename(f"{target}.unmounted")
         wait_same_list(cluster, cluster.host, "backupFailing")
         cluster.run(*remedy(cluster, "backupFailing", DIR=f"{cluster.path}/backups"))
         wait_for("a backup", lambda: re.search(r"(?m)^flotilla_backup_retained 1", get(cluster.host, "/metrics")[1]))

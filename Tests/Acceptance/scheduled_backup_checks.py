@@ -1,60 +1,20 @@
 """`flotilla backup schedule` and `flotilla init --from`."""
 
-import contextlib
 import glob
-import http.client
 import json
 import os
 import shutil
-import socket
 import subprocess
-import sys
+import threading
 from pathlib import Path
 
 from checks import check
-from harness import ROOT, Unsupported, free_ports, own_mounts, require, wait_for
+from harness import PROGRAM, ROOT, own_mounts, require, wait_for
 from managed_cluster import ManagedCluster
+from s3_server import SECRET, s3_environment, s3_request, strict_s3_server
 
 FIXTURES = Path(ROOT, "Tests/Fixtures")
-MOTO = Path(ROOT, ".build-moto")
 KEYS = {f"key{number}": f"value{number}" for number in range(200)}
-SECRET = "secret-of-the-test-bucket"
-
-
-def s3_environment(port):
-    """The _FILE variables are cleared because a developer's own would take precedence."""
-    values = {
-        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}",
-        "AWS_ACCESS_KEY_ID": "test-key-id",
-        "AWS_SECRET_ACCESS_KEY": SECRET,
-        "AWS_SESSION_TOKEN": "",
-    }
-    return values | {f"{name}_FILE": "" for name in values}
-
-
-def s3_request(port, method, path):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
-        try:
-            connection.request(method, path)
-        except ConnectionRefusedError:
-            return None
-        return connection.getresponse().read().decode()
-
-
-@contextlib.contextmanager
-def s3_server():
-    """Yields the port of a server with the bucket `backups`."""
-    if not MOTO.exists() or not shutil.which("rclone"):
-        raise Unsupported("moto or rclone isn't installed; run scripts/bootstrap --test")
-    [port] = free_ports(1)
-    command = [sys.executable, "-m", "moto.server", "--host", "127.0.0.1", "--port", str(port)]
-    environment = {"PYTHONPATH": str(MOTO), "AWS_EC2_METADATA_DISABLED": "true"}
-    with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
-        try:
-            wait_for("the S3 server", lambda: s3_request(port, "PUT", "/backups") is not None)
-            yield port
-        finally:
-            server.kill()
 
 
 def wait_schedule(cluster, what, condition):
@@ -109,6 +69,9 @@ def scheduled_backups_fail_over_expire_and_restore_onto_one_host(engine):
         chunk = max(Path(kept[0]).glob("group-*/*/*"), key=lambda path: path.stat().st_size)
         chunk.write_bytes(chunk.read_bytes()[::-1])
         require_refusal(new, kept[0], "checksum")
+        Path(kept[1]).rename(f"{kept[1]}.away")
+        require_refusal(new, manual.parent, f"one of these: {kept[0]}")
+        Path(f"{kept[1]}.away").rename(kept[1])
         new.init("--from", str(manual.parent))
         require(new.contents() == KEYS, "the restored keys differ")
         overview, schedule = new.overview(), new.json("backup", "schedule")
@@ -116,25 +79,48 @@ def scheduled_backups_fail_over_expire_and_restore_onto_one_host(engine):
         require(schedule["paused"] and schedule["schedule"]["keep"] == 2 and not schedule["backups"], schedule)
 
 
+def use_without_keys(cluster, location):
+    """The host reads the bucket for a command that has no S3 keys."""
+    def run(*arguments):
+        unset = dict.fromkeys(s3_environment(0), "")
+        return cluster.cli("backup", *arguments, "-w", "json", env=unset)
+
+    [row] = json.loads(run("list")[1])["backups"]
+    require((row["location"], row["status"], row["consistent"]) == (location, "ok", True), row)
+    require(run("verify", location)[0] == 0, "the backup does not verify")
+    cluster.run("kv", "delete", "key7")
+    code, output, error = run("restore")
+    require(code == 0 and json.loads(output)["restored"] == 1 and cluster.contents() == KEYS, f"{output} {error}")
+    cluster.run("user", "add", "monitor", "--no-password")
+    cluster.client_certificate("monitor")
+    require(run("restore", location, "--user", "monitor")[0] != 0, "a user without a role may restore")
+
+
 @check(["rocksdb"])
 def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
     with (
-        s3_server() as port,
+        strict_s3_server() as bucket,
         ManagedCluster(engine, hosts=1, secure=True) as old,
         ManagedCluster(secure=True) as new,
     ):
-        old.shards = 2
+        old.shards, port = 2, bucket.server_port
         old.init("--replicas", "1", "--enable-auth", environment=s3_environment(port))
         old.put_many(list(KEYS.items()))
         code, _, error = old.cli("backup", "schedule", "--to", f"s3://id:{SECRET}@backups")
         require(code == 64 and "AWS_SECRET_ACCESS_KEY" in error and SECRET not in error, error)
+        code, _, error = old.cli("backup", "schedule", "--every", "1h", "--keep", "1", "--to", "s3://typo/a")
+        require(code == 1 and "schedule is unchanged" in error, error)
         old.run("backup", "schedule", "--every", "1s", "--keep", "1", "--to", "s3://backups/a b")
         first = wait_schedule(old, "a backup", lambda state: state["backups"])["backups"]
         wait_schedule(old, "another backup", lambda state: state["backups"] != first)
-        name = Path(pause(old)[0]["location"]).name
-        objects = [part.partition("<")[0] for part in s3_request(port, "GET", "/backups").split("<Key>")[1:]]
-        require(objects and all(name in key for key in objects), objects)
+        location = pause(old)[0]["location"]
+        objects = [part.partition("<")[0] for part in s3_request(bucket.origin, "GET", "/backups").split("<Key>")[1:]]
+        require(objects and all(Path(location).name in key for key in objects), objects)
+        use_without_keys(old, location)
         old.hosts[0].crash()
+        for command in (["backup", "list"], ["backup", "verify"], ["snapshot", "verify"], ["snapshot", "inspect"]):
+            output = old.run(*command, location, env=s3_environment(port) | {"TMPDIR": old.path}).decode()
+            require(location in output and "staging" not in output, output)
         for path in Path(old.path).rglob("*"):
             require("flotilla-staging" not in path.name, f"{path} was left")
             require(not path.is_file() or SECRET.encode() not in path.read_bytes(), f"{path} holds the secret")
@@ -153,32 +139,37 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
 
 @check(["sqlite"])
 def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
-    if not shutil.which("rclone"):
-        raise Unsupported("rclone isn't installed")
     own_mounts()
-    with ManagedCluster(engine, hosts=1) as cluster, socket.create_server(("127.0.0.1", 0)) as stalled:
+    with ManagedCluster(engine, hosts=1) as cluster, strict_s3_server() as bucket:
+        environment, started, ended = s3_environment(bucket.server_port), threading.Event(), threading.Event()
+
+        def stall(connection):
+            started.set()
+            connection.settimeout(100)
+            connection.recv(1)
+            ended.set()
+
         [host] = cluster.hosts
         os.mkdir(host.directory)
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=500m", "tmpfs", host.directory], check=True)
         try:
-            cluster.init("--replicas", "1", environment=s3_environment(stalled.getsockname()[1]))
+            cluster.init("--replicas", "1", environment=environment)
+            cluster.run("kv", "put", "key", "value")
             cluster.run("backup", "schedule", "--every", "1s", "--keep", "1", "--to", f"{host.directory}/backups")
             wait_schedule(cluster, "two failures", lambda state: "on the data disk" in state.get("problem", ""))
             require(b"backups failed" in cluster.cli("health")[1], "health omits the failures")
             require(not pause(cluster) and not list(Path(host.directory).glob("backups/*/*")), "files were left")
 
             subprocess.run(["mount", "-o", "remount,size=2g", host.directory], check=True)
+            bucket.before_chunk = stall
             cluster.run("backup", "schedule", "--to", "s3://backups")
-            stalled.settimeout(60)
-            with stalled.accept()[0] as upload:
-                require(list(Path(host.directory).glob("flotilla-staging-*")), "nothing was staged")
-                host.kill()
-                # It times out unless rclone ends.
-                upload.settimeout(20)
-                upload.makefile("rb").read()
+            require(started.wait(60), "no upload has started")
+            require(list(Path(host.directory).glob("flotilla-staging-*")), "nothing was staged")
+            host.kill()
+            require(ended.wait(20), "rclone outlives its host")
             # The worker may have removed its own files before it ended.
             Path(host.directory, "flotilla-staging-killed/upload").mkdir(parents=True)
-            host.start(s3_environment(stalled.getsockname()[1]))
+            host.start(environment)
             cluster.run("backup", "schedule", "--to", f"{host.directory}/backups", "--timeout", "50")
             wait_schedule(cluster, "a backup after the restart", lambda state: state["backups"])
             require(not Path(host.directory, "flotilla-staging-killed").exists(), "the staged files were left")
@@ -198,3 +189,28 @@ def scheduled_backups_work_after_restoring_an_earlier_release(engine):
         require(cluster.contents() == json.loads((fixture / "keys.json").read_text())["values"], "the keys differ")
         cluster.run("backup", "schedule", "--every", "1h", "--keep", "1", "--to", f"{cluster.path}/backups")
         wait_schedule(cluster, "a backup", lambda state: state["backups"])
+
+
+@check(["rocksdb"], waits=True)
+def restore_names_a_host_that_has_stopped(engine):
+    with ManagedCluster(engine, hosts=2) as cluster:
+        # The only replica of the shard group cannot be restored before its host is killed.
+        obstacles = [Path(host.directory, "restoring-group-100-0") for host in cluster.hosts]
+        cluster.start()
+        for path in obstacles:
+            wait_for("the host's directory", path.with_name("HOST").exists)
+            path.touch()
+        command = [PROGRAM, "init", "--from", f"{FIXTURES}/archive-1-ttl/backup", "--replicas", "1", "--timeout", "30"]
+        with subprocess.Popen(command, env=cluster.environment(), stderr=subprocess.PIPE, text=True) as init:
+            try:
+                [host] = wait_for("the restore", lambda: [
+                    host for host in cluster.hosts if "restoring replica group-100-0" in host.log_text()])
+                host.crash()
+                error = init.communicate(timeout=90)[1].splitlines()[-1]
+            finally:
+                init.kill()
+        require(init.returncode == 69 and host.address in error and "the host is down" in error, error)
+        for path in obstacles:
+            path.unlink()
+        host.start()
+        cluster.wait_placed()

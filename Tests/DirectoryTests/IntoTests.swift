@@ -31,6 +31,7 @@ private final class StandIn: KeyDestination {
         throw DestinationError(.refused, "these archives hold no collections")
     }
 
+    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool { values[key] != nil }
     func shardMap() async throws(DestinationError) -> ShardMap { state.withLock { $0.map } }
     func set(_ map: ShardMap) { state.withLock { $0.map = map } }
 

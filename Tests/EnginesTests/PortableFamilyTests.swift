@@ -7,8 +7,8 @@ import Testing
 @Suite struct PortableFamilyTests {
     private let family = FamilyID(1)
 
-    @Test func cursorsAndGetsAgreeWithTheEngine() throws {
-        try withExport(records: 900, valueBytes: 5000) { view, exported in
+    @Test(arguments: [false, true]) func cursorsAndGetsAgreeWithTheEngine(isCompressed: Bool) throws {
+        try withExport(records: 900, valueBytes: 5000, isCompressed: isCompressed) { view, exported in
             #expect(exported.manifest.files.count > 3)
             #expect(try [0, 1, 450, 899, 900].map { try exported.rowCount(from: key($0)) } == [900, 899, 450, 1, 0])
             var random = SeededRandom(seed: 7)
@@ -35,8 +35,8 @@ import Testing
         }
     }
 
-    @Test func theBlockIndexReadsOnlyTheBlocksOfARange() throws {
-        try withExport(records: 900, valueBytes: 5000) { view, exported in
+    @Test(arguments: [false, true]) func theBlockIndexReadsOnlyTheBlocksOfARange(isCompressed: Bool) throws {
+        try withExport(records: 900, valueBytes: 5000, isCompressed: isCompressed) { view, exported in
             func rows(_ cursor: any Cursor) throws -> [Data] {
                 try (0..<20).compactMap { _ in try cursor.next { Data($0) + Data($1) } }
             }
@@ -49,7 +49,7 @@ import Testing
             exported.releaseChunk()
             let file = URL(fileURLWithPath: "\(directory)/0.chunk")
             var bytes = try Data(contentsOf: file)
-            bytes[100] ^= 1
+            bytes[isCompressed ? 40 : 100] ^= 1
             try bytes.write(to: file)
             #expect(try rows(index.cursor(lower: key(50), upper: key(55))).count == 5)
             #expect(throws: EngineError.self) { try rows(index.cursor(lower: key(0), upper: nil)) }
@@ -80,12 +80,39 @@ import Testing
         }
     }
 
+    @Test func decompressionIsBounded() throws {
+        func compressed(valueBytes: Int) -> [UInt8] {
+            var builder = ChunkBuilder()
+            [UInt8](repeating: 1, count: valueBytes).withUnsafeBytes {
+                builder.add(key: UnsafeRawBufferPointer(rebasing: $0[..<1]), value: $0)
+            }
+            return CompressedChunk.compress(builder.finish())
+        }
+        try PortableChunk.decode(compressed(valueBytes: EngineLimits.valueBytesMax)) { _, value in
+            #expect(value.count == EngineLimits.valueBytesMax)
+        }
+        let bomb = compressed(valueBytes: ExportBatch.bytesMax)
+        #expect(bomb.count < 1 << 20)
+        #expect(throws: EngineError.self) { try PortableChunk.decode(bomb) { _, _ in } }
+        let small = compressed(valueBytes: 100_000)
+        for offset in 16..<small.count {
+            // The checksum is right, so zstd sees the damage.
+            var damaged = small
+            damaged[offset] ^= 0x10
+            withUnsafeBytes(of: crc32c(Array(damaged[16...])).littleEndian) { damaged[12..<16] = ArraySlice($0) }
+            try? PortableChunk.decode(damaged) { _, value in
+                #expect(value.elementsEqual(repeatElement(1, count: 100_000)))
+            }
+        }
+    }
+
     private let directory = FileManager.default.temporaryDirectory.path + "/portable-\(UUID().uuidString)"
 
     private func key(_ number: Int) -> [UInt8] { Array(String(format: "k%06d", number).utf8) }
 
     private func withExport(
-        records: Int, valueBytes: Int, _ body: (any ReadSnapshot, PortableFamily) throws -> Void
+        records: Int, valueBytes: Int, isCompressed: Bool = false,
+        _ body: (any ReadSnapshot, PortableFamily) throws -> Void
     ) throws {
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -98,7 +125,19 @@ import Testing
         try engine.write(batch, durability: .synced)
         let view = try engine.snapshot()
         defer { view.close() }
-        let manifest = try engine.export(family, from: view, format: ChunkFormat.portable, to: directory)
+        var manifest = try engine.export(family, from: view, format: ChunkFormat.portable, to: directory)
+        if isCompressed {
+            let files = try manifest.files.map { file in
+                let path = "\(directory)/\(file.name)"
+                let bytes = CompressedChunk.compress(try readFile(path, limit: .max))
+                #expect(bytes.count < file.bytes / 10)
+                try writeFile(path, bytes)
+                return FamilyManifest.File(name: file.name, bytes: UInt64(bytes.count), crc32c: crc32c(bytes))
+            }
+            manifest = FamilyManifest(
+                format: manifest.format, files: files, keys: manifest.keys, bytes: manifest.bytes,
+                firstKey: manifest.firstKey, lastKey: manifest.lastKey, contentHash: manifest.contentHash)
+        }
         try body(view, try PortableFamily(manifest, in: directory))
     }
 }

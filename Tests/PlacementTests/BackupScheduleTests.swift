@@ -17,7 +17,7 @@ extension HostRegistry {
     }
 
     @discardableResult
-    fileprivate mutating func backUp(at now: UInt64 = 0, failure: String? = nil) throws -> UInt64 {
+    mutating func backUp(at now: UInt64 = 0, failure: String? = nil) throws -> UInt64 {
         try commit(.claim(host: "a", sequence: #require(backup).sequence, now: now))
         let number = try #require(backup?.running).number
         try commit(
@@ -36,7 +36,7 @@ struct BackupScheduleTests {
         #expect(error?.description.contains("hunter2") == false)
     }
 
-    @Test func lowerKeepExpiresNothingBeforeTheNextVerifiedBackup() throws {
+    @Test func failedRunAfterALowerKeepExpiresNothing() throws {
         var registry = try HostRegistry.withBackups()
         let old = try [registry.backUp(), registry.backUp()]
         try registry.commit(.set(.init(target: BackupLocation("//b/"), everySeconds: 5, keep: 1), now: 0))
@@ -77,8 +77,8 @@ struct BackupScheduleTests {
     }
 
     @Test func newestBackupIsChosenByNumberWithinOneCluster() throws {
-        let files = ["cluster-a/2099-9.verified", "cluster-a/2026-10.verified", "cluster-a/2026-11", "notes.verified"]
-        #expect(BackupLayout.newestVerified(among: files) == ["cluster-a/2026-10"])
+        let files = ["2026-10.verified", "2099-9.verified", "2026-11", "notes.verified"]
+        #expect(BackupLayout.verified(among: files) == ["2099-9", "2026-10"])
         let found = try ["/cluster-a/2099-9", "/cluster-a/2026-10", "/cluster-b/2026-3"].map { try BackupLocation($0) }
         #expect(try BackupLayout.choose(from: found.dropLast()) == found[1])
         #expect(throws: KvError.self) { try BackupLayout.choose(from: found) }

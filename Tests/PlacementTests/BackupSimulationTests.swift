@@ -77,6 +77,7 @@ private struct BackupSimulation {
             if fault(oneIn: 5) { return }
             let existed = files.removeValue(forKey: file(run.number, host.id)) != nil
             try send(.deleted(number: run.number, host: host.id, existed: existed), &host)
+        case .readBack: Issue.record("the retention has not changed")
         case nil: break
         }
     }

@@ -29,6 +29,19 @@ import Testing
         #expect(missing.isEmpty)
     }
 
+    @Test(.sweep) func consistentBackupsShowOneInstantOfTheClientsHistory() {
+        let reports = (UInt64(3)...10).map { seed in
+            var options = World.Options(seed: seed)
+            _ = options.use(scenario: "backup")
+            return World.run(options)
+        }
+        #expect(reports.compactMap(\.violation) == [])
+        let counts: [KeyPath<World.Report, Int>] = [
+            \.cuts, \.cutsRefused, \.moves, \.crashes, \.backupsLost, \.backupsReadBack,
+        ]
+        for count in counts { #expect(reports.contains { $0[keyPath: count] > 0 }) }
+    }
+
     @Test(.sweep) func stalledVoterIsReplacedBesideUnverifiedSnapshots() {
         // Few seeds need the stalled voter for a verification.
         let reports = (Array(UInt64(1)...8) + [19]).map { seed in

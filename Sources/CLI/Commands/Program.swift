@@ -1,6 +1,7 @@
 import ArgumentParser
 import Client
 package import Engines
+import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaServer
@@ -84,6 +85,9 @@ package enum Program {
             return Exit.usage.rawValue
         case is OutputFailure, is InputFailure, is TLSError:
             ServerLog.report("\(error)")
+            return Exit.failed.rawValue
+        case is BackupError:
+            note("flotilla: \(error)")
             return Exit.failed.rawValue
         case let error as ClientError:
             note("flotilla: \(error.message)")

@@ -1,68 +1,95 @@
 public import Engines
 internal import FlotillaCommandSupport
 public import FlotillaInspect
-internal import FlotillaSharding
 internal import FoundationEssentials
 public import Keyspace
+internal import Synchronization
 
 /// `flotilla snapshot save --endpoint` and `flotilla backup create --controllers`: archives of nodes that serve.
 ///
-/// What is written is an archive only once `finish` has sealed it. Anything before that leaves a directory that nothing
-/// takes for one, and `discard` removes it.
-public final class SaveLive {
-    private let out: String
-    private let bar = ProgressBar()
+/// The files are an archive only once `finish` has sealed them. Different groups may be added concurrently.
+public final class SaveLive: Sendable {
+    private struct State {
+        let bar: ProgressBar = ProgressBar()
+        var progress: [GroupID: PullProgress] = [:]
+        var map: ShardMap?
+        var inconsistency: String?
+
+        var total: PullProgress { progress.values.reduce(into: PullProgress()) { $0.add($1) } }
+    }
+
     private let writer: ArchiveWriter
-    private var pull: ArchivePull
+    private let upload: (any ArchiveUpload)?
+    private let pull: ArchivePull
+    private let state: Mutex<State> = Mutex(State())
 
     /// - Parameters:
     ///   - out: must not exist, or be empty.
     ///   - madeBy: the program and its version.
     public init(
         _ kind: ArchiveManifest.Kind, out: String, clusterId: String, rate: TransferRate,
-        since earlier: EarlierArchive? = nil, usesTLS: Bool? = nil, madeBy: String
+        since earlier: EarlierArchive? = nil, upload: (any ArchiveUpload)? = nil, usesTLS: Bool? = nil, madeBy: String
     ) throws(EngineError) {
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        self.out = out
         var manifest = ArchiveManifest(kind: kind, clusterId: clusterId, createdAtMs: now, madeBy: madeBy)
         manifest.usesTls = usesTLS
-        writer = try ArchiveWriter(out, manifest)
-        let bar = bar
-        pull = ArchivePull(into: writer, rate: rate, since: earlier) { progress in
-            bar.total = progress.bytesTotal
-            let reused = progress.bytesReused > 0 ? ", \(humanBytes(progress.bytesReused)) reused" : ""
-            let resumed = progress.resumed > 0 ? ", resumed \(Self.times(progress.resumed))" : ""
-            bar.show(
-                "\(humanBytes(progress.bytesPulled))\(reused)\(resumed)  \(progress.stage)", done: progress.bytes)
-        }
+        (writer, self.upload) = (try ArchiveWriter(out, manifest, losesChunks: upload != nil), upload)
+        pull = ArchivePull(into: writer, rate: rate, since: earlier, upload: upload)
     }
 
     private static func times(_ count: Int) -> String { count == 1 ? "once" : "\(count) times" }
 
-    /// Adds a group.
     public func add(_ export: some GroupExport) async throws {
-        defer { bar.clear() }
+        var pull = pull
+        pull.report = { [self, gid = export.gid] in show($0, of: gid) }
+        defer { state.withLock { $0.bar.clear() } }
         try await pull.add(export)
+        if let map = pull.map { state.withLock { $0.map = map } }
     }
 
-    /// The controller's shard map, once the controller has been added.
-    public var map: ShardMap? { pull.map }
+    /// Removes the shard groups, so that they can be added again.
+    public func discardGroups() async throws {
+        for gid in map?.groups.keys.sorted() ?? [] { try await pull.discard(role: "group", gid: gid) }
+    }
 
-    /// Refuses what no cluster can be made of.
-    public func checkBackup() throws(EngineError) { try writer.checkBackup() }
-
-    /// Makes it durable and seals it.
-    public func finish() throws(EngineError) {
-        do throws(EngineError) { try writer.seal() } catch {
-            writer.discard()
-            throw error
+    private func show(_ progress: PullProgress, of gid: GroupID) {
+        state.withLock { state in
+            state.progress[gid] = progress
+            let total = state.total
+            state.bar.total = total.bytesTotal
+            let reused = total.bytesReused > 0 ? ", \(humanBytes(total.bytesReused)) reused" : ""
+            let resumed = total.resumed > 0 ? ", resumed \(Self.times(total.resumed))" : ""
+            state.bar.show("\(humanBytes(total.bytesPulled))\(reused)\(resumed)", done: total.bytes)
         }
     }
 
-    /// Says what was written. Apart from sealing: an archive doesn't go because nobody can be told of it.
+    /// The controller's shard map, once the controller has been added.
+    public var map: ShardMap? { state.withLock(\.map) }
+
+    /// Refuses what no cluster can be made of.
+    ///
+    /// - Parameter inconsistency: why the groups do not show one instant.
+    public func completeBackup(inconsistency: String?) throws(EngineError) {
+        state.withLock { $0.inconsistency = inconsistency }
+        writer.set(consistent: inconsistency == nil)
+        try writer.checkBackup()
+    }
+
+    /// Makes it durable and seals it.
+    public func finish() async throws {
+        try await upload?.drain()
+        try writer.seal()
+        try await upload?.finish(Archive(writer.destination))
+    }
+
+    /// Prints a summary. It is apart from `finish`, so that a closed output does not discard the archive.
     public func report(asJSON: Bool) throws {
-        try ArchiveSummary(path: out, writer.manifest, pull.progress).write(asJSON: asJSON)
-        let progress = pull.progress
+        let (progress, inconsistency) = state.withLock { ($0.total, $0.inconsistency) }
+        var summary = try ArchiveSummary(
+            path: upload?.location ?? writer.destination, writer.manifest, progress,
+            keys: upload == nil ? nil : progress.userKeys)
+        summary.inconsistency = inconsistency
+        try summary.write(asJSON: asJSON)
         if progress.familiesReused > 0 {
             note(
                 """
@@ -71,11 +98,14 @@ public final class SaveLive {
                 """)
         }
         if progress.resumed > 0 { note("the connection broke \(Self.times(progress.resumed)) and was resumed") }
+        if let inconsistency {
+            note("warning: the backup is inconsistent: \(ArchiveManifest.inconsistencyWarning) (\(inconsistency))")
+        }
     }
 
-    /// Removes what was written.
+    /// Removes the local files, unless they are sealed.
     public func discard() {
-        bar.clear()
+        state.withLock { $0.bar.clear() }
         writer.discard()
     }
 }

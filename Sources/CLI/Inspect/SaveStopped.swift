@@ -71,16 +71,19 @@ struct ArchiveSummary: Encodable {
     var bytesPulled: UInt64?
     var bytesReused: UInt64?
     var familiesReused: Int?
+    var consistent: Bool?
+    var inconsistency: String?
     private var titles: String
 
     private enum CodingKeys: String, CodingKey {
-        case path, groups, keys, rows, fileBytes, config, served, bytesPulled, bytesReused, familiesReused
+        case path, groups, keys, rows, fileBytes, config, served, bytesPulled, bytesReused, familiesReused, consistent
+        case inconsistency
     }
 
-    init(path: String, _ manifest: ArchiveManifest, _ progress: PullProgress? = nil) throws {
-        self.path = path
+    init(path: String, _ manifest: ArchiveManifest, _ progress: PullProgress? = nil, keys: UInt64? = nil) throws {
+        (self.path, consistent) = (path, manifest.consistent)
         groups = manifest.groups.map(\.gid)
-        keys = try reportEngine { () throws(EngineError) in try Archive(path).userKeyCount() }
+        self.keys = try keys ?? reportEngine { () throws(EngineError) in try Archive(path).userKeyCount() }
         rows = manifest.keys
         fileBytes = manifest.fileBytes
         titles = manifest.groups.map { group in

@@ -1,4 +1,5 @@
 package import ArgumentParser
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 
 /// `flotilla snapshot restore`, in both its forms.
@@ -16,8 +17,10 @@ package struct RestoreOptions: ParsableArguments {
           flotilla snapshot restore --from monday --into localhost:50051 --prefix old/
         """
 
-    @Option(help: "The backup; with --into also a snapshot of one group.", transform: ArgumentText.path) var from:
-        String
+    @Option(
+        help: "The backup, as a path or an s3:// URL; with --into also a snapshot of one group.",
+        transform: LocalArchive.argument)
+    var from: String
     @OptionGroup(title: "A new cluster") package var new: NewClusterOptions
     @OptionGroup(title: "Into a live cluster") package var into: IntoOptions
 
@@ -39,7 +42,9 @@ package struct RestoreOptions: ParsableArguments {
 
     /// - Parameter connect: makes the way to the cluster whose controllers have these addresses.
     package func run(_ connect: ([String]) throws -> any KeyDestination) async throws {
-        if let out = new.out { return try new.run(from: from, to: out) }
-        try await into.run(from: from, try connect(into.endpoints))
+        let archive = try LocalArchive(from)
+        defer { withExtendedLifetime(archive) {} }
+        if let out = new.out { return try new.run(from: archive.path, to: out) }
+        try await into.run(from: archive, try connect(into.endpoints))
     }
 }

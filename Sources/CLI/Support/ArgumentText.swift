@@ -84,6 +84,14 @@ package enum ArgumentText {
         }
         return text
     }
+
+    /// A directory to create. Other programs take "-" for standard output.
+    @Sendable package static func newDirectory(_ argument: String) throws -> String {
+        guard argument != "-" else {
+            throw ValidationError("this command writes a directory, not to standard output; give a path")
+        }
+        return try path(argument)
+    }
 }
 
 /// A key or a value, as the bytes that were typed.

@@ -18,9 +18,9 @@ struct HostsReport: Encodable {
 
 extension HostsReport.Backup {
     fileprivate init(_ schedule: BackupSchedule, now: UInt64) {
-        let newest = schedule.backups.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
+        let newest = schedule.usable.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
-        summary = "\(interval). Verified backups: \(schedule.backups.count) of \(schedule.settings.keep)\(newest)."
+        summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest)."
         problem = schedule.problem(now: now)
     }
 }

@@ -11,14 +11,18 @@ public import RaftLog
 ///     controller/0/…      its families, in portable chunks
 ///     group-100/…
 public struct Archive: Sendable {
-    static let manifestName = "MANIFEST.json"
-    static let sealName = "SEAL"
-    static let headerName = "header"
+    package static let manifestName = "MANIFEST.json"
+    package static let sealName = "SEAL"
+    package static let headerName = "header"
 
     public let path: String
     public let manifest: ArchiveManifest
     /// The line that was put on the manifest: no other archive has it.
     public let seal: String
+
+    package var consistencyWarning: String? {
+        manifest.consistent == false ? ArchiveManifest.inconsistencyWarning : nil
+    }
 
     /// Opens a sealed archive. The manifest is verified; files are when they are read.
     public init(_ path: String) throws(EngineError) {

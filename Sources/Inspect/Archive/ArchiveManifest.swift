@@ -98,6 +98,8 @@ public struct ArchiveManifest: Codable, Sendable, Equatable {
     public var configNumber: UInt64?
     /// Of a live backup: whether it was taken over TLS. `nil` if that is unknown.
     public var usesTls: Bool?
+    /// Of a live backup: whether all groups show one instant. `nil` if that is unknown.
+    public var consistent: Bool?
     /// Ordered by gid.
     public var groups: [Group]
 

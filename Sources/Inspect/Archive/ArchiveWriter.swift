@@ -4,11 +4,19 @@ internal import FlotillaSharding
 internal import FoundationEssentials
 internal import Keyspace
 public import RaftLog
+internal import Synchronization
 
 /// Fills the directory of an archive. It is an archive once `seal` has returned; before that nothing takes it for one.
-public final class ArchiveWriter {
+///
+/// Different groups may be added concurrently.
+public final class ArchiveWriter: Sendable {
     private let output: UnfinishedOutput
-    public private(set) var manifest: ArchiveManifest
+    private let access: GroupAccess?
+    private let state: Mutex<ArchiveManifest>
+    /// An `ArchiveUpload` takes the chunks away.
+    private let losesChunks: Bool
+
+    public var manifest: ArchiveManifest { state.withLock { $0 } }
 
     /// Where the archive will be.
     public var destination: String { output.destination }
@@ -16,9 +24,11 @@ public final class ArchiveWriter {
     public var path: String { output.path }
 
     /// Begins an archive in a directory that doesn't exist yet, or is empty.
-    public init(_ destination: String, _ manifest: ArchiveManifest) throws(EngineError) {
+    public init(_ destination: String, _ manifest: ArchiveManifest, losesChunks: Bool = false) throws(EngineError) {
         output = try UnfinishedOutput(destination)
-        self.manifest = manifest
+        (access, self.losesChunks) = (GroupAccess(inheritedIn: destination), losesChunks)
+        state = Mutex(manifest)
+        for directory in [destination, path] { access?.grant(directory) }
     }
 
     /// A new directory for the files of one family.
@@ -26,11 +36,14 @@ public final class ArchiveWriter {
         let directory = "\(path)/\(ArchiveManifest.Group.path(role: role, gid: gid))/\(number)"
         if fileExists(directory) { throw .mismatch("\(role == "controller" ? role : "group \(gid)") is named twice") }
         try makeDirectories(directory)
+        // Another host must be able to delete an interrupted backup.
+        for created in ["\(directory)/..", directory] { access?.grant(created) }
         return directory
     }
 
-    /// Removes what was written of a group that was not added.
-    func discardGroup(role: String, gid: GroupID) {
+    /// Removes a group's files, so that it can be added again.
+    package func discardGroup(role: String, gid: GroupID) {
+        state.withLock { $0.groups.removeAll { $0.role == role && $0.gid == gid } }
         removeTree("\(path)/\(ArchiveManifest.Group.path(role: role, gid: gid))", itself: true)
     }
 
@@ -44,7 +57,8 @@ public final class ArchiveWriter {
         try makeDirectories("\(path)/\(group)")
         let format = try ArchiveManifest.format(for: ClusterVersion(of: header))
         var bytes = header.encoded
-        if format == 1, try RecordMetadataGuard.isNeeded(header, families, in: "\(path)/\(group)") {
+        if format == 1, losesChunks ? true : try RecordMetadataGuard.isNeeded(header, families, in: "\(path)/\(group)")
+        {
             bytes = header.encodedAsVersion2
         }
         try writeFile("\(path)/\(group)/\(Archive.headerName)", bytes)
@@ -57,19 +71,24 @@ public final class ArchiveWriter {
                 ArchiveManifest.Family(name: family.0, path: "\(number)", manifest: family.1)
             }, servedAs: servedAs)
         if notApplied > 0 { row.notApplied = notApplied }
-        manifest.format = max(manifest.format, format)
-        manifest.groups.append(row)
-        manifest.groups.sort { $0.gid < $1.gid }
+        state.withLock { manifest in
+            manifest.format = max(manifest.format, format)
+            manifest.groups.append(row)
+            manifest.groups.sort { $0.gid < $1.gid }
+        }
     }
 
     /// The shard map under which a backup is taken.
-    public func set(configNumber: UInt64) { manifest.configNumber = configNumber }
+    public func set(configNumber: UInt64) { state.withLock { $0.configNumber = configNumber } }
+
+    public func set(consistent: Bool) { state.withLock { $0.consistent = consistent } }
 
     /// Refuses to go on with a backup of which no cluster can be made.
     public func checkBackup() throws(EngineError) { _ = try Backup(Archive(unsealed: path, manifest)) }
 
     /// Makes every file durable, then the manifest, and then the seal that says so, and puts them in their place.
     public func seal() throws(EngineError) {
+        access?.grantTree(path)
         try InspectFiles.syncTree(path)
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
@@ -77,6 +96,7 @@ public final class ArchiveWriter {
         let bytes = Array(data) + [10]
         try writeFile("\(path)/\(Archive.manifestName)", bytes, sync: true)
         try writeFile("\(path)/\(Archive.sealName)", ArchiveSeal(of: bytes).bytes, sync: true)
+        for name in [Archive.manifestName, Archive.sealName] { access?.grant("\(path)/\(name)") }
         try syncDirectory(path)
         try output.publish(last: Archive.sealName)
     }

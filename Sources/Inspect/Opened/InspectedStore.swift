@@ -40,9 +40,11 @@ public final class InspectedStore {
     ///
     /// Throws `locked` beside a running server, `mismatch` with a sentence for what is none of the three, and
     /// `corruption` for what can't be read.
-    public init(_ path: String, _ progress: ReadProgress = ReadProgress()) throws(EngineError) {
+    ///
+    /// - Parameter origin: the location from which an archive was downloaded, for reports.
+    public init(_ path: String, _ progress: ReadProgress = ReadProgress(), origin: String? = nil) throws(EngineError) {
         let place = try StorePlace(path)
-        self.path = place.path
+        self.path = origin ?? place.path
         switch place.kind {
         case .archive:
             progress.enter("the manifest of \(place.path)")

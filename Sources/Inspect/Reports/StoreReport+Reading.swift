@@ -42,7 +42,8 @@ extension StoreReport {
             path: store.path, kind: store.kind, isSealed: store.isSealed,
             format: manifest?.format ?? store.identity?.format, clusterId: try store.clusterId(),
             engine: store.engineName, createdAtMs: manifest?.createdAtMs, madeBy: manifest?.madeBy,
-            configNumber: manifest?.configNumber, incarnation: store.identity?.incarnation,
+            configNumber: manifest?.configNumber, consistent: manifest?.consistent,
+            incarnation: store.identity?.incarnation,
             isCopy: store.identity.map { $0.isCopy == true }, movedTo: store.identity?.movedTo, groups: groups)
         if readsKeys { report.summary = builder.finish(held: report.heldShards) }
         // The controller comes first, and has the newest users.

@@ -41,7 +41,7 @@ extension StoreReport {
 extension InspectedStore {
     /// The reasons why keys may be missing or outdated. A damaged log does not keep the keys from being read.
     package var contentWarnings: [String] {
-        quarantineWarnings
+        quarantineWarnings + (archive?.consistencyWarning.map { ["\(path): \($0)"] } ?? [])
             + groups.compactMap { group in
                 let count =
                     group.hasLog

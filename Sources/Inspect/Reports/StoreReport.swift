@@ -17,6 +17,7 @@ public struct StoreReport: Encodable, Sendable {
     public var createdAtMs: UInt64?
     public var madeBy: String?
     public var configNumber: UInt64?
+    public var consistent: Bool?
     // Of a directory.
     public var incarnation: String?
     public var isCopy: Bool?

@@ -78,6 +78,7 @@ public final class ArchiveKeys {
         let selected = try placement.shards(in: selection)
         selectedShards = selected
         shards = try store.userShards().filter { selected?.contains($0.shard) != false }
+        if let warning = archive.consistencyWarning { notes.append("the backup is inconsistent: \(warning)") }
         if let selected { notes.append("restoring only shards \(ShardSelection.list(selected))") }
         for shard in shards where shard.isFrozen {
             notes.append(

@@ -7,16 +7,33 @@ extension Backup {
 
     /// Compares these groups' files with the sealed manifest. The other groups' files may be absent.
     package func verifyFiles(of gids: [GroupID]) throws(EngineError) {
-        for group in archive.manifest.groups where gids.contains(group.gid) {
-            for family in group.families {
-                for file in family.manifest.files {
-                    let path = "\(archive.directory(of: family, in: group))/\(file.name)"
-                    let bytes = try readFile(path, limit: Int(clamping: file.bytes))
-                    guard bytes.count == file.bytes, crc32c(bytes) == file.crc32c else {
-                        throw .corruption(place: "\(path) fails its checksum")
-                    }
+        for file in archive.manifest.chunks(of: gids) { try file.verify(in: archive.path) }
+    }
+}
+
+extension ArchiveManifest {
+    package static let inconsistencyWarning: String =
+        "its groups were copied at different instants, so it may have a later write and lack an earlier one"
+
+    /// Each name is a path below the archive.
+    package func chunks(of gids: [GroupID]) -> [FamilyManifest.File] {
+        groups.filter { gids.contains($0.gid) }.flatMap { group in
+            group.families.flatMap { family in
+                family.manifest.files.map {
+                    FamilyManifest.File(
+                        name: "\(group.path)/\(family.path)/\($0.name)", bytes: $0.bytes, crc32c: $0.crc32c)
                 }
             }
         }
+    }
+}
+
+extension FamilyManifest.File {
+    package func verify(in directory: String) throws(EngineError) {
+        let path = "\(directory)/\(name)"
+        guard fileExists(path) else { throw .corruption(place: "\(path) is missing") }
+        guard fileBytes(path) ?? bytes == bytes,
+            Engines.crc32c(try readFile(path, limit: ExportBatch.bytesMax)) == crc32c
+        else { throw .corruption(place: "\(path) fails its checksum") }
     }
 }

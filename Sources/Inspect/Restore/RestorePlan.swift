@@ -47,6 +47,7 @@ public struct RestorePlan: Sendable {
     public let records: [GroupID: BootstrapRecord]
     public let map: ShardMap
     /// The start commands name certificates.
+    private let warning: String?
     private let needsTLS: Bool
 
     /// - Parameter random: draws the incarnations of the nodes.
@@ -54,7 +55,7 @@ public struct RestorePlan: Sendable {
         _ backup: Backup, _ target: RestoreTarget, random: inout some RandomNumberGenerator
     ) throws(EngineError) {
         try Self.check(backup, target)
-        self.target = target
+        (self.target, warning) = (target, backup.archive.consistencyWarning)
         needsTLS = try Self.needsTLS(backup, target)
         var nodes: [Node] = []
         var records: [GroupID: BootstrapRecord] = [:]
@@ -146,7 +147,7 @@ public struct RestorePlan: Sendable {
     /// What a reader should know, and nothing is wrong with.
     public var notes: [String] {
         let tls = needsTLS ? ["the commands use TLS; set FLOTILLA_CERTS_DIR to each host's node certificates"] : []
-        return tls
+        return tls + (warning.map { ["the backup is inconsistent: \($0)"] } ?? [])
             + records.sorted { $0.key < $1.key }.compactMap { gid, record in
                 let count = record.membership.voters.count
                 guard count % 2 == 0 else { return nil }

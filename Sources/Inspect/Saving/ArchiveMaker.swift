@@ -113,7 +113,11 @@ public enum ArchiveMaker {
         for (number, family) in families.enumerated() {
             progress.enter(group.place(of: family, header.families[number]))
             let directory = try writer.makeFamily(role: group.role, gid: group.gid, number: number)
-            let manifest = try engine.export(family, from: view, format: ChunkFormat.portable, to: directory)
+            let files = FamilyWriter(directory, compresses: try FamilyWriter.compresses(header))
+            let encoder = try engine.encoder(format: ChunkFormat.portable, batchBytes: ExportBatch.targetBytes)
+            let exporter = try FamilyExporter(family, in: view, encoder)
+            while let chunk = try exporter.next() { try files.add(chunk) }
+            let manifest = try files.finish(exporter.manifest(format: ChunkFormat.portable))
             manifests.append(manifest)
             progress.count(Int(clamping: manifest.bytes))
         }

@@ -48,8 +48,10 @@ extension StatusClient {
     }
 
     /// Throws `unavailable` while hosts are missing. The same request may be repeated.
-    package func initialize(_ request: InitRequest, at address: String, timeout: Duration) async throws(ClientError) {
-        _ = try await send(HostRPC.initialize, request, to: address, timeout: timeout)
+    package func initialize(_ request: InitRequest, at address: String, timeout: Duration) async throws {
+        _ = try await whileResponding(address) {
+            try await self.send(HostRPC.initialize, request, to: address, timeout: timeout)
+        }
     }
 }
 

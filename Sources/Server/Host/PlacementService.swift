@@ -105,9 +105,13 @@ package final class PlacementService: ControllerExtension {
     func apply(_ change: HostChange) async throws -> HostRegistry {
         guard let stored = try await read().registry else { throw KvError(.failedPrecondition, HostListing.absence) }
         var registry = stored
+        let version = try controller.activeVersion()
         try registry.apply(change)
+        if !version.supports(.backupChecks), registry.backup?.reduceToVersion4() == false {
+            try VersionGate.checkFeature(.backupChecks, active: version)
+        }
         guard registry != stored else { return stored }
-        if case .configure = change { try VersionGate.checkFeature(.hostSettings, active: controller.activeVersion()) }
+        if case .configure = change { try VersionGate.checkFeature(.hostSettings, active: version) }
         try state.withLock { $0.planner }.check(change, of: stored, now: monotonicTime())
         if case .backup = change { return try await store(registry) }
         defer { replan() }

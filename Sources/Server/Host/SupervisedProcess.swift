@@ -34,8 +34,8 @@ package final class SupervisedProcess: Sendable {
     }
 
     /// The reason that an ended child wrote to its standard output, or else its exit code. Call it once.
-    func readFailure() -> String {
-        let bytes = readOutput(upTo: Self.outputBytesMax)
+    func readFailure(after earlier: [UInt8] = []) -> String {
+        let bytes = (earlier + readOutput(upTo: Self.outputBytesMax)).prefix(Self.outputBytesMax)
         guard !bytes.isEmpty else { return "its process exited with code \(child.exitCode ?? 0); see the host's log" }
         return String(decoding: bytes.prefix { $0 != 10 }, as: UTF8.self)
     }

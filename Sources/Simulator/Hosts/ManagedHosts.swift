@@ -56,6 +56,7 @@ final class ManagedHosts {
     /// Nodes whose disks were replaced by older copies, and those of them that have noticed it.
     var restored: Set<Int> = []
     var outdated: Set<Int> = []
+    var vanishedBackups: Set<UInt64> = []
     /// The orchestrator waits until then.
     var restoringUntil: UInt64 = 0
     /// The nodes that a forced recovery has excluded.

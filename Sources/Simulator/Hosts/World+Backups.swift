@@ -16,6 +16,8 @@ final class SimulatedBackupRunner {
 }
 
 /// Runs the backup schedule through the controller's log, on a target that all hosts share. Backups have no contents.
+///
+/// In the scenario `backup`, the hosts also survey the target, backups vanish, and the retention changes.
 extension World {
     private static let backupsKept: Int = 2
     /// The schedule's time runs this much faster.
@@ -37,6 +39,9 @@ extension World {
         else { return }
         if runner.job != nil { return continueBackup(of: runner, schedule) }
         let uptime = (now - runner.startedAt) * Self.backupSpeed
+        if options.takesCuts, runner.timer.startsSurvey(of: schedule, uptime: uptime) {
+            return survey(schedule, by: runner, on: machine.report.id)
+        }
         switch runner.timer.next(in: registry, uptime: uptime, now: now * Self.backupSpeed) {
         case .request(let change): send(change, from: runner)
         case .delete(let run):
@@ -44,8 +49,30 @@ extension World {
             let existed = managed.backupFiles.removeValue(forKey: run.number) != nil
             if existed, run.bytes != nil { report.backupsExpired += 1 }
             send(.deleted(number: run.number, host: machine.report.id, existed: existed), from: runner)
+        case .readBack(let run):
+            report.backupsReadBack += 1
+            let damage = managed.backupFiles[run.number] == true ? nil : "missing"
+            send(.readBack(number: run.number, id: run.readBackID, damage: damage), from: runner)
         case nil: break
         }
+    }
+
+    private mutating func survey(_ schedule: BackupSchedule, by runner: SimulatedBackupRunner, on host: HostID) {
+        if !isCalm, chance(10), let victim = schedule.usable.randomElement(using: &random)?.number {
+            note(at: host, "backup \(victim) vanishes")
+            managed.backupFiles[victim] = nil
+            managed.vanishedBackups.insert(victim)
+            report.backupsLost += 1
+        }
+        if !isCalm, chance(30) {
+            let keep = Int(pick([1, 4, 4]))
+            let settings = BackupSchedule.Settings(target: schedule.settings.target, everySeconds: 20, keep: keep)
+            return send(.set(settings, now: 0), from: runner)
+        }
+        let stored = Set(managed.backupFiles.filter(\.value).keys)
+        var survey = TargetSurvey(of: schedule, TargetCheck(host: host), stored: stored)
+        survey.deadHosts = managed.machines.filter(\.isDestroyed).map(\.report.id)
+        send(.surveyed(survey), from: runner)
     }
 
     private mutating func continueBackup(of runner: SimulatedBackupRunner, _ schedule: BackupSchedule) {
@@ -82,8 +109,16 @@ extension World {
     /// Every listed backup is complete, and one expires only when a newer one replaces it.
     func checkBackups(in registry: HostRegistry) throws {
         let (old, new) = (managed.registry.backup?.backups ?? [], registry.backup?.backups ?? [])
-        if let lost = new.first(where: { managed.backupFiles[$0.number] != true }) {
-            try violate("the listed backup \(lost.number) is incomplete or deleted")
+        for run in new where managed.backupFiles[run.number] != true && !managed.vanishedBackups.contains(run.number) {
+            try violate("the listed backup \(run.number) is incomplete or deleted")
+        }
+        if options.takesCuts {
+            let keep = registry.backup?.settings.keep ?? 0
+            let hasExpired = old.contains { run in run.isUsable && !new.contains { $0.number == run.number } }
+            if hasExpired, new.count(where: { $0.isUsable && $0.readBackID == nil }) < keep {
+                try violate("a backup of \(old.map(\.number)) expires before \(keep) others are verified")
+            }
+            return
         }
         if new.map(\.number) != Set((old + new).map(\.number)).sorted().suffix(Self.backupsKept) {
             try violate("the backups \(old.map(\.number)) are replaced by \(new.map(\.number))")
@@ -91,6 +126,9 @@ extension World {
     }
 
     func checkBackupsResumed() throws {
+        if let run = managed.registry.backup?.usable.first(where: { managed.backupFiles[$0.number] != true }) {
+            try violate("the backup \(run.number) is still reported long after it has vanished")
+        }
         guard managed.registry.backup?.backups.last?.startedAt ?? 0 < options.faultyTime * Self.backupSpeed else {
             return
         }

@@ -63,6 +63,11 @@ extension World.Options: RunOptions {
             (watches, usesRedis, healingTime) = (true, seed % 2 == 0, 20_000)
             return true
         }
+        if scenario == "backup" {
+            takesCuts = true
+            if seed % 2 == 0 { (hosts, faultyTime, healingTime) = (4 + Int(seed / 2 % 3), 25_000, 30_000) }
+            return true
+        }
         if scenario == "growth" {
             (hosts, grows, faultyTime, healingTime) = (1, true, 30_000, 55_000)
             return true

@@ -79,6 +79,12 @@ extension World {
         public var replicasDeleted: Int = 0
         public var conversions: Int = 0
         public var backupsExpired: Int = 0
+        /// Consistent backups that were checked, confirmations that failed, and backups without a cut.
+        package var cuts: Int = 0
+        package var cutsRefused: Int = 0
+        package var cutsFailed: Int = 0
+        package var backupsLost: Int = 0
+        package var backupsReadBack: Int = 0
         /// Client proposals that waited for a cutover.
         public var heldProposals: Int = 0
         /// Each is the highest count of one process.
@@ -145,6 +151,11 @@ extension World {
             replicasDeleted += other.replicasDeleted
             conversions += other.conversions
             backupsExpired += other.backupsExpired
+            cuts += other.cuts
+            cutsRefused += other.cutsRefused
+            cutsFailed += other.cutsFailed
+            backupsLost += other.backupsLost
+            backupsReadBack += other.backupsReadBack
             heldProposals += other.heldProposals
             copyPauses += other.copyPauses
             clockRestarts += other.clockRestarts
@@ -177,7 +188,11 @@ extension World {
                 + "\(hostsFilled) hosts filled, \(conversions) conversions, \(backupsExpired) backups expired, "
                 + "\(movesBySize) moves by size, \(groupsDissolved) groups dissolved, \(compactions) compactions, "
                 + "\(hostsMoved) hosts moved"
-            return cluster + ", " + clients + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
+            let backups =
+                ", \(cuts) consistent backups (\(cutsRefused) confirmations refused, \(cutsFailed) without a cut), "
+                + "\(backupsLost) backups lost, \(backupsReadBack) read back"
+            return cluster + ", " + clients + (cuts + cutsFailed > 0 ? backups : "")
+                + (rollbacks + finalizedUnderFaults > 0 ? upgrades : "")
                 + (blockingPops > 0 ? ", \(blockingPops) blocking pops" : "") + redis.summary
                 + (hostsLost + zonesLost + replicasDeleted > 0 ? hosts : "")
         }

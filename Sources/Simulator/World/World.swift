@@ -34,6 +34,8 @@ public struct World {
         /// The cluster starts with one host, and shards and disks have sizes.
         var grows: Bool = false
         var wipesReadyHosts: Bool = false
+        /// Adds consistent backups, and checks of the schedule's target. No fault or operator discards data.
+        var takesCuts: Bool = false
         /// All managed hosts but one are lost, and that one is recovered by force.
         var recoversHost: Bool = false
         /// Adds watchers, and with Redis clients also lock owners.
@@ -257,6 +259,7 @@ public struct World {
         }
         if options.deletesInBulk { queue.schedule(.redis { $0.expireLongKeys() }, at: 800) }
         if options.watches { startWatchers() }
+        if options.takesCuts { queue.schedule(.hosts { $0.takeCuts() }, at: 1_000) }
         queue.schedule(.heal, at: options.faultyTime)
         queue.schedule(.leadersAreDue, at: options.faultyTime + options.healingTime / 2)
         queue.schedule(.end, at: options.faultyTime + options.healingTime)

@@ -10,13 +10,17 @@ extension ReplicaComparer: ExportVerifier {
     package func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
         guard try node.activeVersion().supports(.quorumConfirmation) else { return try await export(nil) }
         if let refusal = node.integrity.marks.refusal(of: nil) { throw refusal }
-        guard let receiver else {
-            let index = try await checkpoint()
-            return try await verify(.backup, of: nil, at: index, for: nil, export)
-        }
+        guard let receiver else { return try await backupExport(at: checkpoint(), export) }
         // A leader retries a refused snapshot at once, and each attempt scans every replica.
         if node.integrity.hasDispute { try await node.runtime.sleep(node.settings.disputeDelay) }
         return try await snapshotExport(for: receiver, export)
+    }
+
+    /// A verifier for a backup at a checkpoint of a `BackupCut`.
+    package func pinned(at index: LogIndex) -> any ExportVerifier { PinnedVerifier(comparer: self, index: index) }
+
+    fileprivate func backupExport(at index: LogIndex, _ export: @escaping Export) async throws -> ExportOffer {
+        try await verify(.backup, of: nil, at: index, for: nil, export)
     }
 
     /// Offers an unverified snapshot only after `confirmationTimeout`, so that an election or a restart causes none.
@@ -99,5 +103,15 @@ extension ReplicaComparer: ExportVerifier {
             guard (error as? EngineError)?.isDamage == true else { throw error }
             throw KvError(.unavailable, "\(error); retry on another replica", retryAfterMilliseconds: 50)
         }
+    }
+}
+
+private struct PinnedVerifier: ExportVerifier {
+    let comparer: ReplicaComparer
+    let index: LogIndex
+
+    func verifiedExport(for receiver: ReplicaID?, _ export: @escaping Export) async throws -> ExportOffer {
+        if let refusal = comparer.node.integrity.marks.refusal(of: nil) { throw refusal }
+        return try await comparer.backupExport(at: index, export)
     }
 }

@@ -1,14 +1,19 @@
 import ArgumentParser
+import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
 import FlotillaHost
 import FlotillaInspectCommands
+import FlotillaPlacement
 import FlotillaServer
 
 struct BackupVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup", abstract: "Back up a cluster.",
-        subcommands: [Create.self, ScheduleCommand.self, Worker.self])
+        commandName: "backup", abstract: "Schedule, take, check and restore backups.",
+        subcommands: [
+            ScheduleCommand.self, BackupNowCommand.self, BackupListCommand.self, BackupVerifyCommand.self,
+            BackupRestoreCommand.self, Create.self, Worker.self,
+        ])
 
     struct Worker: ParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
@@ -31,8 +36,8 @@ struct BackupVerb: AsyncParsableCommand {
             abstract:
                 "Back up the controller and all groups, from a running cluster or from stopped nodes.",
             discussion: """
-                With --controllers the cluster keeps serving. The backup contains every write acknowledged before \
-                it began. New migrations wait until it finishes.
+                With --controllers the cluster keeps serving. The backup shows one instant after the command \
+                began, or else it is marked as inconsistent. New migrations wait until it finishes.
 
                 With --from, give one directory for the controller and one per group. Choose the replica with the \
                 highest applied index (`flotilla snapshot inspect --quick`); unapplied entries are left out. All \
@@ -53,8 +58,10 @@ struct BackupVerb: AsyncParsableCommand {
         @OptionGroup var live: LiveOptions
         @Option(help: "Seconds to wait for running migrations.")
         var moveTimeout = 300
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out:
-            String
+        @Option(
+            help: "The new directory, or with --controllers an s3:// URL; it must not exist, or be empty.",
+            transform: { try LocalArchive.isRemote($0) ? ArgumentText.plain($0) : ArgumentText.newDirectory($0) })
+        var out: String
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
 
@@ -65,6 +72,10 @@ struct BackupVerb: AsyncParsableCommand {
             }
             if !from.isEmpty, live.rate != nil || since != nil {
                 throw ValidationError("--rate and --since go with --controllers.")
+            }
+            if LocalArchive.isRemote(out) {
+                _ = try BackupLocation(out, option: "--out")
+                if !from.isEmpty || since != nil { throw ValidationError("--from and --since need a local --out.") }
             }
             try require("--move-timeout", moveTimeout, atLeast: 0)
             if let controllers { _ = try addressList(controllers, "--controllers") }

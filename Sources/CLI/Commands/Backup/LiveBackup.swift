@@ -1,21 +1,20 @@
 import ArgumentParser
 import Client
 import Engines
+import FlotillaBackup
 import FlotillaCommandSupport
 import FlotillaInspect
 import FlotillaInspectCommands
+import FlotillaPlacement
 import FlotillaServer
 import FlotillaSharding
-import FoundationEssentials
-internal import Glibc
+import FlotillaTransfer
 internal import Keyspace
-import Synchronization
 
-/// The whole cluster, while it serves.
+/// Backs up a running cluster.
 ///
-/// No shard may be in the backup twice or not at all, so moves are held from before the controller is copied until every
-/// group has been. The hold is released before the seal is put on, and the controller takes the release only of a hold that
-/// was never lost: a backup during which a move could have begun is not sealed (decision 0019).
+/// No shard may be in the backup twice or not at all, so migrations are held until every group is copied. The controller
+/// releases only a hold that never expired, and the archive is sealed after that.
 struct LiveBackup: Sendable {
     var controllers: [String]
     var security: ClientSecurity
@@ -31,33 +30,34 @@ struct LiveBackup: Sendable {
     private static let pollPause: Duration = .milliseconds(200)
 
     func run() async throws {
+        var upload: S3Upload?
+        defer { upload?.removeLocalFiles() }
         do {
-            try UnfinishedOutput.checkIsFree(out)
+            if LocalArchive.isRemote(out) { upload = try S3Upload(to: BackupLocation(out)) }
+            try UnfinishedOutput.checkIsFree(upload?.directory ?? out)
             let client = ControllerClient(endpoints: controllers, security: security)
             let clusterID = try await client.query().map.clusterID
             let clusterId = BytesText.hex(clusterID)
             let earlier = try since.map { (path) throws(EngineError) in try EarlierArchive(path, clusterId: clusterId) }
             let hold = try await HeldMoves(client)
+            var save: SaveLive?
             do {
                 try await settle(client, hold)
-                let save = try SaveLive(
-                    .backup, out: out, clusterId: clusterId, rate: rate, since: earlier, usesTLS: security.usesTLS,
-                    madeBy: "flotilla \(ServerVersion.current)")
-                do {
-                    try await copy(to: save, clusterID, hold)
-                    try save.checkBackup()
-                    try await hold.release()
-                    try save.finish()
-                } catch {
-                    save.discard()
-                    throw error
-                }
-                try save.report(asJSON: asJSON)
+                let started = try SaveLive(
+                    .backup, out: upload?.directory ?? out, clusterId: clusterId, rate: rate, since: earlier,
+                    upload: upload, usesTLS: security.usesTLS, madeBy: "flotilla \(ServerVersion.current)")
+                save = started
+                try await started.completeBackup(inconsistency: copy(to: started, clusterID, hold))
+                try await hold.release()
+                try await started.finish()
             } catch {
-                // Moves go on at once, and not only when the hold runs out.
+                // Migrations continue at once, and not only when the hold expires.
                 await uncancelled { try? await hold.release() }
+                await upload?.abandon()
+                save?.discard()
                 throw error
             }
+            try save?.report(asJSON: asJSON)
         } catch {
             throw noteLive(error)
         }
@@ -88,106 +88,121 @@ struct LiveBackup: Sendable {
         }
     }
 
-    private func copy(to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves) async throws {
-        try await copy(.controller, controllers, to: save, clusterID, hold)
-        for group in try Self.groups(in: save) {
-            try await copy(group.gid, group.addresses, to: save, clusterID, hold)
-        }
-        try hold.check()
-    }
-
-    /// Those of the map that came with the controller's copy.
-    private static func groups(in save: SaveLive) throws -> [(gid: GroupID, addresses: [String])] {
+    /// Returns the reason if the groups do not show one instant.
+    private func copy(to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves) async throws -> String? {
+        try await copyFromLeader(.controller, controllers, to: save, clusterID, hold)
         guard let map = save.map else {
             throw EngineError.mismatch("the controller has no shard map yet; retry after the cluster has started")
         }
-        return map.groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value.addresses) }
+        let groups = map.groups.mapValues(\.addresses)
+        var inconsistency: String?
+        if groups.count > 1 {
+            inconsistency = try await copyCut(of: groups, to: save, clusterID, hold)
+            if inconsistency == nil { return nil }
+        }
+        try await forEach(of: groups.keys) { try await copyFromLeader($0, groups[$0] ?? [], to: save, clusterID, hold) }
+        return inconsistency
     }
 
-    /// Copies one group from whoever leads it. A node that is lost on the way has a successor, whose copy is another one.
-    private func copy(
+    /// Returns the reason if it has given up. Then the archive has no shard group.
+    private func copyCut(of groups: [GroupID: [String]], to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves)
+        async throws -> String?
+    {
+        var reason: String?
+        for attempt in 1...Self.attemptsMax {
+            try hold.check()
+            let calls = CutCalls(
+                groups: groups.mapValues { ($0, makeClient(attempt: attempt)) }, clusterID: clusterID)
+            do {
+                let cut = try await BackupCut.take(of: groups.keys.sorted(), calls)
+                try await forEach(of: cut.points.keys) { gid in
+                    guard let point = cut.points[gid], let client = calls.groups[gid]?.client else { return }
+                    try await LostCopy.catching {
+                        let copy = try await client.open(
+                            checkpoint: point.index, of: gid, clusterID: clusterID, at: point.address)
+                        try await save.add(copy, from: client)
+                    }
+                }
+                return nil
+            } catch let failure as BackupCut.Failure {
+                try Task.checkCancellation()
+                return "group \(failure.gid): \((failure.cause as? ClientError)?.message ?? "\(failure.cause)")"
+            } catch let lost as LostCopy {
+                try Task.checkCancellation()
+                reason = "\(lost.cause)"
+                note("\(lost.cause); restarting the export of all groups")
+                try await save.discardGroups()
+            }
+        }
+        return reason
+    }
+
+    /// Copies one group. After the loss of its leader, it starts again with the next one.
+    private func copyFromLeader(
         _ gid: GroupID, _ addresses: [String], to save: SaveLive, _ clusterID: [UInt8], _ hold: HeldMoves
     ) async throws {
         for attempt in 1... {
-            // A retry waits for the confirmation first, so that a refusal leads to the next leader.
-            let client = ExportClient(
-                security: security, streams: attempt == 1 && since == nil && rate.bytesPerSecond == nil)
-            do { return try await copyOnce(gid, addresses, from: client, to: save, clusterID, hold) } catch {
-                guard let lost = error as? LostCopy else { throw error }
-                guard attempt < Self.attemptsMax, !Task.isCancelled else { throw lost.why }
-                let group = gid == .controller ? "the controller" : "group \(gid)"
-                note("\(lost.why); restarting the export of \(group)")
+            try hold.check()
+            let client = makeClient(attempt: attempt)
+            let copy = try await client.openFromLeader(addresses, gid: gid, clusterID: clusterID)
+            do { return try await LostCopy.catching { try await save.add(copy, from: client) } } catch let lost
+                as LostCopy
+            {
+                guard attempt < Self.attemptsMax, !Task.isCancelled else { throw lost.cause }
+                note(
+                    "\(lost.cause); restarting the export of \(gid == .controller ? "the controller" : "group \(gid)")")
             }
         }
     }
 
-    /// A copy that ended on the way, so that another one may go to its end.
-    private struct LostCopy: Error {
-        var why: any Error
+    /// A retry waits for the confirmation first, so that a refusal leads to the next leader.
+    private func makeClient(attempt: Int) -> ExportClient {
+        ExportClient(security: security, streams: attempt == 1 && since == nil && rate.bytesPerSecond == nil)
     }
 
-    private func copyOnce(
-        _ gid: GroupID, _ addresses: [String], from client: ExportClient, to save: SaveLive, _ clusterID: [UInt8],
-        _ hold: HeldMoves
-    ) async throws {
-        try hold.check()
-        let copy = try await client.openFromLeader(addresses, gid: gid, clusterID: clusterID)
-        do { try await save.add(copy, from: client) } catch {
-            guard error is ClientError || error is ExportLost else { throw error }
-            throw LostCopy(why: error)
+    /// Runs concurrently, because an open snapshot makes the files of LMDB and SQLite grow.
+    private func forEach(of groups: some Sequence<GroupID>, _ body: @escaping @Sendable (GroupID) async throws -> Void)
+        async throws
+    {
+        try await withThrowingTaskGroup { tasks in
+            for gid in groups { tasks.addTask { try await body(gid) } }
+            for try await _ in tasks {}
         }
     }
 }
 
-/// A hold on moves, prolonged in the background for as long as this lives.
-final class HeldMoves: Sendable {
-    private static let lasts: Duration = .milliseconds(TimerOverride.backupHold.milliseconds ?? 60_000)
-    private static let prolongEvery: Duration = lasts / 4
+/// An export that has ended early. Another one may succeed.
+private struct LostCopy: Error {
+    let cause: any Error
 
-    private let client: ControllerClient
-    private let id: [UInt8]
-    private let lost: LostHold
-    private let prolonging: Task<Void, Never>
-
-    /// Why the hold is no longer there.
-    private final class LostHold: Sendable {
-        let why = Mutex<ClientError?>(nil)
-    }
-
-    init(_ client: ControllerClient) async throws(ClientError) {
-        var random = SystemRandomNumberGenerator()
-        let id = (0..<16).map { _ in UInt8.random(in: .min ... .max, using: &random) }
-        let holder = "backup create (process \(getpid()) on \(ProcessInfo.processInfo.hostName.prefix(100)))"
-        _ = try await client.hold(id, holder: holder, lasts: Self.lasts)
-        let lost = LostHold()
-        self.client = client
-        self.id = id
-        self.lost = lost
-        prolonging = Task {
-            while !Task.isCancelled {
-                try? await Task.sleep(for: Self.prolongEvery)
-                if Task.isCancelled { return }
-                do throws(ClientError) {
-                    _ = try await client.prolong(id, lasts: Self.lasts, patience: Self.prolongEvery)
-                } catch {
-                    // Who isn't reached may be the next time. Whether that was in time the controller knows.
-                    guard error.code == .failedPrecondition else { continue }
-                    return lost.why.withLock { $0 = error }
-                }
-            }
+    static func catching(_ body: () async throws -> Void) async throws {
+        do { try await body() } catch  where error is ClientError || error is ExportLost {
+            throw LostCopy(cause: error)
         }
     }
+}
 
-    deinit { prolonging.cancel() }
+/// Each group has its own connection, which its export then uses.
+private struct CutCalls: CutPeers {
+    let groups: [GroupID: (addresses: [String], client: ExportClient)]
+    let clusterID: [UInt8]
 
-    /// Throws once it is known that the hold was lost.
-    func check() throws(ClientError) {
-        if let why = lost.why.withLock({ $0 }) { throw why }
+    private func group(_ gid: GroupID) throws -> (addresses: [String], client: ExportClient) {
+        guard let group = groups[gid] else { throw ClientError(.internal, "the shard map has no group \(gid)") }
+        return group
     }
 
-    /// Ends it. Throws if it had ended before: then moves may have begun.
-    func release() async throws(ClientError) {
-        prolonging.cancel()
-        _ = try await client.release(id)
+    func leader(of gid: GroupID) async throws -> String {
+        try await group(gid).client.findCutLeader(among: group(gid).addresses, gid: gid, clusterID: clusterID)
     }
+
+    func pin(_ gid: GroupID, at address: String) async throws -> UInt64 {
+        try await group(gid).client.pinCut(of: gid, clusterID: clusterID, at: address)
+    }
+
+    func confirm(_ index: UInt64, of gid: GroupID, at address: String) async throws {
+        try await group(gid).client.confirmCut(index, of: gid, clusterID: clusterID, at: address)
+    }
+
+    func sleep(_ milliseconds: UInt64) async throws { try await Task.sleep(for: .milliseconds(milliseconds)) }
 }

@@ -57,6 +57,11 @@ struct LiveExport: GroupExport {
 extension SaveLive {
     /// Adds a copy, and lets the node remove its files, whatever comes of it.
     func add(_ copy: GroupCopy, from client: ExportClient) async throws {
+        // A slow upload or a shared rate limit can delay the next read for longer than an idle export lasts.
+        let keeper = Task {
+            while (try? await Task.sleep(for: .seconds(15))) != nil { await client.keepOpen(copy) }
+        }
+        defer { keeper.cancel() }
         do {
             try await add(LiveExport(client, copy))
         } catch {
@@ -156,7 +161,7 @@ enum LiveSave {
                 madeBy: "flotilla \(ServerVersion.current)")
             do {
                 try await save.add(copy, from: client)
-                try save.finish()
+                try await save.finish()
             } catch {
                 save.discard()
                 throw error

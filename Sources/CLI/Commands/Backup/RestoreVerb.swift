@@ -20,7 +20,7 @@ struct RestoreVerb: AsyncParsableCommand {
 }
 
 /// A cluster that keys are put into, through its controllers' map.
-private struct LiveCluster: KeyDestination {
+struct LiveCluster: KeyDestination {
     private let client: FlotillaClient
     private let controller: ControllerClient
 
@@ -67,6 +67,12 @@ private struct LiveCluster: KeyDestination {
             } else {
                 try await client.put(key, value)
             }
+        } catch { throw DestinationError(error) }
+    }
+
+    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool {
+        do throws(ClientError) {
+            return try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)])).answers.first?.header != nil
         } catch { throw DestinationError(error) }
     }
 

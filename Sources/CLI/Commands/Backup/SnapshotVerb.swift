@@ -27,8 +27,8 @@ struct SnapshotVerb: AsyncParsableCommand {
         @Option(help: "The stopped node's directory, or a copy of one.", transform: ArgumentText.path) var from: String?
         @Option(help: "A running node of the group or of the controller, HOST:PORT.") var endpoint: String?
         @OptionGroup var live: LiveOptions
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var out:
-            String
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.newDirectory)
+        var out: String
         @Option(help: "Only this group.") var group: GroupID?
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table
@@ -66,7 +66,8 @@ struct SnapshotVerb: AsyncParsableCommand {
                   flotilla snapshot convert --from data/n0 --to data/n0-lmdb --engine lmdb
                 """)
         @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var from: String
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var to: String
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.newDirectory)
+        var to: String
         @Option(help: "\(EngineName.choices).") var engine: String
 
         func validate() throws { _ = try EngineName.parse(engine) }
@@ -96,7 +97,8 @@ struct SnapshotVerb: AsyncParsableCommand {
             commandName: "checkpoint", abstract: "Copy a stopped node's directory in its engine's native format.",
             discussion: "The copy is for inspection and backup; no server runs on it.")
         @Option(help: "The stopped node's directory.", transform: ArgumentText.path) var from: String
-        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.path) var to: String
+        @Option(help: "The new directory; it must not exist, or be empty.", transform: ArgumentText.newDirectory)
+        var to: String
 
         func run() throws {
             let identity = try reportEngine { () throws(EngineError) in

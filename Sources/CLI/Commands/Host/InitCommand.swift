@@ -66,6 +66,7 @@ struct InitCommand: AsyncParsableCommand {
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
         if let source = listing.registry.restoreSource {
             note("restored \(source.location), taken at \(timeText(source.createdAt))")
+            if let warning = source.warning { note("warning: the backup is inconsistent: \(warning)") }
             if listing.registry.backup != nil { note("backups are paused; run `flotilla backup schedule resume`") }
         }
         if enableAuth { try await enableAuthentication() }
@@ -81,7 +82,7 @@ struct InitCommand: AsyncParsableCommand {
                 return try await client.initialize(
                     request, at: cluster.addresses[0],
                     timeout: from == nil ? max(timeout, .seconds(30)) : BackupWorker.timeLimit)
-            } catch { guard error.code == .unavailable, .now < deadline else { throw error } }
+            } catch let error as ClientError { guard error.code == .unavailable, .now < deadline else { throw error } }
             try await Task.sleep(for: .milliseconds(200))
         }
     }

@@ -19,6 +19,7 @@ struct PlacementWaiter {
     func wait(until isDone: (HostListing) -> Bool) async throws -> HostListing {
         let limit = Duration.seconds(min(max(cluster.timeout, Self.blockedSecondsMin), ArgumentLimits.waitSecondsMax))
         var (deadline, shown) = (ContinuousClock.now + limit, [String]())
+        var cause: String?
         while .now < deadline {
             var lines: [String] = []
             do {
@@ -26,17 +27,19 @@ struct PlacementWaiter {
                     if isDone(listing) { return listing }
                     let activities = listing.overview.activities
                     if !activities.isEmpty, !activities.contains(where: \.waiting) { deadline = .now + limit }
-                    lines = activities.map(\.line)
+                    (lines, cause) = (activities.map(\.line), activities.first(where: \.waiting)?.line)
                 }
             } catch {
                 guard error.code == .unavailable else { throw error }
-                lines = [error.message]
+                (lines, cause) = ([error.message], error.message)
             }
             for line in lines where !shown.contains(line) { note(line) }
             shown = lines
             try await Task.sleep(for: .milliseconds(250))
         }
         throw ClientError(
-            .unavailable, "placement is waiting and continues in the background; see `flotilla host list`")
+            .unavailable,
+            "placement is waiting and continues in the background; see `flotilla host list`"
+                + (cause.map { " (\($0))" } ?? ""))
     }
 }

@@ -1,4 +1,5 @@
 public import ArgumentParser
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 
@@ -13,9 +14,9 @@ public struct DiffCommand: ReadingCommand {
             """
     )
 
-    @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: ArgumentText.path)
+    @Argument(help: "A snapshot, a backup, or a stopped node's directory.", transform: LocalArchive.argument)
     var a: String
-    @Argument(help: "The store to compare it with.", transform: ArgumentText.path) var b: String
+    @Argument(help: "The store to compare it with.", transform: LocalArchive.argument) var b: String
     @OptionGroup var selected: SelectionOptions
     @Option(help: "Maximum number of differing keys to list; all are counted.") var limit = 100
     @OptionGroup var hex: HexOption

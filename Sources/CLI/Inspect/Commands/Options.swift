@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import Keyspace
@@ -27,7 +28,7 @@ struct SelectionOptions: ParsableArguments {
 
 struct PathArgument: ParsableArguments {
     @Argument(
-        help: "A snapshot, a backup, or the directory of a stopped node or a copy of one.",
-        transform: ArgumentText.path)
+        help: "A snapshot, a backup, or the directory of a stopped node or a copy of one; a path or an s3:// URL.",
+        transform: LocalArchive.argument)
     var path: String
 }

@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import Keyspace
@@ -19,7 +20,7 @@ struct UsageCommand: ReadingCommand {
             """)
 
     @OptionGroup var place: PathArgument
-    @Option(help: "Show the growth since this earlier store, and sort by it.", transform: ArgumentText.path)
+    @Option(help: "Show the growth since this earlier store, and sort by it.", transform: LocalArchive.argument)
     var since: String?
     @OptionGroup var levels: PrefixOptions
     @Option(help: "Maximum number of prefixes below each prefix, 1 to 10000.") var top: Int = PrefixUsage.Options().top

@@ -1,5 +1,6 @@
 public import ArgumentParser
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 
@@ -57,9 +58,15 @@ public struct VerifyCommand: ReadingCommand {
 
     func read(_ worker: Worker) throws {
         worker.expect(bytes: 0)
-        let report = try StoreVerifier.verify(place.path, worker.progress) { finding in
-            worker.send(WorkerMessage(finding: finding))
+        let archive = try worker.fetch(place.path)
+        func withOrigin(_ finding: VerifyReport.Finding) -> VerifyReport.Finding {
+            .init(place: archive.describe(finding.place), problem: archive.describe(finding.problem))
         }
+        var report = try StoreVerifier.verify(archive.path, worker.progress) { finding in
+            worker.send(WorkerMessage(finding: withOrigin(finding)))
+        }
+        report.path = archive.origin ?? report.path
+        (report.damage, report.warnings) = (report.damage.map(withOrigin), report.warnings.map(withOrigin))
         worker.clearBar()
         worker.send(WorkerMessage(report: report))
     }

@@ -41,6 +41,7 @@ struct StoreText {
                 ("made", report.createdAtMs.map(Self.time)),
                 ("made by", report.madeBy),
                 ("config", report.configNumber.map { "\($0)" }),
+                ("consistent", report.consistent.map { $0 ? "yes" : "no" }),
             ])
         for group in report.groups { text += "\n" + self.group(group) }
         return text

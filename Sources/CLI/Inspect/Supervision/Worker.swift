@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 internal import FlotillaInspect
@@ -11,6 +12,7 @@ final class Worker {
     let progress: ReadProgress
     private let pipe: Pipe
     private var paths: [String] = []
+    private var archives: [LocalArchive] = []
     private var source: String { paths.map(InspectedStore.dataPath).joined(separator: " or ") }
 
     /// Where it is and how far, to the supervisor and, for people, onto the terminal.
@@ -90,16 +92,31 @@ final class Worker {
 
     /// Adds the file to a damage error that names none.
     func describe(_ error: EngineError) -> String {
-        guard case .corruption(let place) = error, !paths.isEmpty, !paths.contains(where: { place.contains("\($0)/") })
-        else { return error.sentence }
-        return "\(error.sentence), in \(source)"
+        let sentence = withOrigins(error.sentence)
+        guard case .corruption = error, !paths.isEmpty, !paths.contains(where: { sentence.contains("\($0)/") }) else {
+            return sentence
+        }
+        return "\(sentence), in \(source)"
+    }
+
+    /// Names URLs in place of their downloaded copies.
+    func withOrigins(_ text: String) -> String { archives.reduce(text) { $1.describe($0) } }
+
+    /// Downloads an archive in S3. The supervisor deletes it with the scratch directory.
+    func fetch(_ path: String) throws(EngineError) -> LocalArchive {
+        do {
+            let archive = try LocalArchive(path) { [pipe] in pipe.send(WorkerMessage()) }
+            archives.append(archive)
+            return archive
+        } catch { throw .mismatch(error.description) }
     }
 
     /// Opens a store; the error beside a running server names what to do instead.
     func open(_ path: String) throws(EngineError) -> InspectedStore {
-        paths.append(path)
+        let archive = try fetch(path)
+        paths.append(archive.origin ?? path)
         send(WorkerMessage(source: source))
-        let store = try InspectedStore(path, progress)
+        let store = try InspectedStore(archive.path, progress, origin: archive.origin)
         for warning in store.contentWarnings { note("flotilla: warning: \(warning)") }
         expect(bytes: store.bytesEstimate)
         return store

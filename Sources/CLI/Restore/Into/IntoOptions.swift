@@ -1,4 +1,5 @@
 package import ArgumentParser
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import Keyspace
@@ -80,20 +81,24 @@ package struct IntoOptions: ParsableArguments {
         return request
     }
 
-    func run(from archive: String, _ destination: any KeyDestination) async throws {
-        let request = request(from: archive)
+    func run(from archive: LocalArchive, _ destination: any KeyDestination) async throws {
+        var request = request(from: archive.path)
+        if progress == nil, let name = archive.origin?.split(separator: "/").last {
+            request.progressPath = "\(name).restore-progress"
+        }
         let start = ContinuousClock.now
         let summary: IntoSummary
         do throws(IntoError) {
             summary = try await IntoRun(request: request, destination: destination).run()
         } catch {
-            note("flotilla: \(error.sentence)")
+            note("flotilla: \(archive.describe(error.sentence))")
             throw ExitCode(error.exitCode)
         }
         if format == .json {
             try confirmJSON(summary)
         } else {
-            try StandardOutput.confirm(Self.text(summary, request, (ContinuousClock.now - start) / .seconds(1)))
+            let seconds = (ContinuousClock.now - start) / .seconds(1)
+            try StandardOutput.confirm(archive.describe(Self.text(summary, request, seconds)))
         }
     }
 
@@ -102,6 +107,7 @@ package struct IntoOptions: ParsableArguments {
         var text = "\(request.archive): \(summary.keys) keys, \(humanBytes(summary.bytes)), are in cluster "
         text += "\(summary.clusterId) \(place)"
         if request.existing == .keep { text += "; \(summary.kept) of them already existed and kept their values" }
+        if summary.expired > 0 { text += "; \(summary.expired) of them have expired" }
         return text + "; \(decimal(seconds, 1)) s\(summary.wasResumed ? " since it went on" : "")"
     }
 }

@@ -3,6 +3,7 @@ internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaDataModel
 package import FlotillaInspect
+internal import FoundationEssentials
 internal import Keyspace
 internal import Synchronization
 
@@ -15,12 +16,16 @@ package struct IntoRequest: Sendable {
     package var onlyPrefix: [UInt8] = []
     package var selection: ShardSelection = .all
     package var existing = ExistingKeys.overwrite
+    /// The prefix goes after the prefix of a key's Redis database. Such a restore has no progress file.
+    package var keepsDatabases: Bool = false
+    /// Only looks up which keys exist.
+    package var isDryRun: Bool = false
     /// Keys a second.
-    var rate: Double?
+    package var rate: Double?
     /// How long to go on while nothing is answered.
     var patience: Duration = .seconds(120)
-    /// The file with which an interrupted restore goes on.
-    package var progressPath: String
+    /// The file with which an interrupted restore goes on. Without one, it starts again.
+    package var progressPath: String?
 
     /// Between attempts of one put.
     package var pause: Duration = .milliseconds(500)
@@ -30,7 +35,7 @@ package struct IntoRequest: Sendable {
 
     package init(
         archive: String, prefix: [UInt8] = [], onlyPrefix: [UInt8] = [], rate: Double? = nil,
-        patience: Duration = .seconds(120), progressPath: String, pause: Duration = .milliseconds(500),
+        patience: Duration = .seconds(120), progressPath: String?, pause: Duration = .milliseconds(500),
         tick: Duration = .milliseconds(50), saveInterval: Duration = .seconds(1)
     ) {
         self.archive = archive
@@ -42,6 +47,11 @@ package struct IntoRequest: Sendable {
         self.pause = pause
         self.tick = tick
         self.saveInterval = saveInterval
+    }
+
+    func restoredKey(_ key: [UInt8]) -> [UInt8] {
+        guard keepsDatabases, let database = key.withUnsafeBytes(RedisDatabase.holding) else { return prefix + key }
+        return database.storedKey(prefix + database.clientKey(key))
     }
 }
 
@@ -59,13 +69,15 @@ package struct IntoError: Error, Equatable {
 }
 
 /// What a restore has done.
-package struct IntoSummary: Encodable, Equatable {
+package struct IntoSummary: Codable, Equatable {
     var clusterId: String
     /// In all runs together.
     package var keys: UInt64
-    var bytes: UInt64
-    /// Of `keys`: left as they were.
+    package var bytes: UInt64
+    /// Of `keys`: left as they were. In a dry run, all that exist.
     package var kept: UInt64
+    /// Of `keys`, in this run: those whose TTL has passed by this machine's clock.
+    package var expired: UInt64
     package var wasResumed: Bool
 }
 
@@ -75,6 +87,8 @@ package struct IntoSummary: Encodable, Equatable {
 /// then the first key is written. From then on `progressPath` says how far it is. Puts that were on their way when a run
 /// ended are repeated by the next one; repeated, they leave what they left before.
 package struct IntoRun {
+    package static let noKeysText: String = "holds no key that begins with"
+
     let request: IntoRequest
     let destination: any KeyDestination
     let bar = TerminalBar()
@@ -100,9 +114,8 @@ package struct IntoRun {
 
     package func run() async throws(IntoError) -> IntoSummary {
         let keys = try engine { () throws(EngineError) in
-            guard !InspectFiles.isInside(request.progressPath, request.archive) else {
-                throw .mismatch(
-                    "\(request.progressPath) is inside the archive, which must not change; give --progress FILE")
+            if let path = request.progressPath, InspectFiles.isInside(path, request.archive) {
+                throw .mismatch("\(path) is inside the archive, which must not change; give --progress FILE")
             }
             return try ArchiveKeys(request.archive, prefix: request.onlyPrefix, selection: request.selection)
         }
@@ -112,22 +125,23 @@ package struct IntoRun {
         let job = IntoProgress.Job(
             seal: keys.archive.seal, clusterID: clusterID, prefix: request.prefix, onlyPrefix: request.onlyPrefix,
             existing: request.existing, onlyShards: keys.selectedShards?.sorted())
-        let found = try engine { () throws(EngineError) in try IntoProgress.load(request.progressPath) }
-        if let refusal = found?.refusal(for: job, request.progressPath) {
+        let path = request.progressPath ?? ""
+        let found = try engine { () throws(EngineError) in path.isEmpty ? nil : try IntoProgress.load(path) }
+        if let refusal = found?.refusal(for: job, path) {
             throw IntoError(Exit.failed.rawValue, refusal)
         }
         if let found {
-            say("resuming after \(found.answered.keys) of \(found.keysTotal) keys (\(request.progressPath))")
+            say("resuming after \(found.answered.keys) of \(found.keysTotal) keys (\(path))")
         } else if case .groups(let gids) = request.selection, request.prefix.isEmpty {
             try engine { () throws(EngineError) in try keys.placement.checkUnchanged(gids, in: map) }
         }
         var progress = if let found { found } else { try await begin(job, keys) }
-        try await put(keys, &progress)
+        let expired = try await put(keys, &progress)
         bar.clear()
-        IntoProgress.remove(request.progressPath)
+        if !path.isEmpty { IntoProgress.remove(path) }
         return IntoSummary(
             clusterId: clusterID, keys: progress.answered.keys, bytes: progress.answered.bytes,
-            kept: progress.answered.kept, wasResumed: found != nil)
+            kept: progress.answered.kept, expired: expired, wasResumed: found != nil)
     }
 
     // MARK: - Before the first write
@@ -156,12 +170,12 @@ package struct IntoRun {
         if measure.keys == 0, !request.onlyPrefix.isEmpty {
             throw IntoError(
                 Exit.failed.rawValue,
-                "\(request.archive) holds no key that begins with \"\(BytesText.escaped(request.onlyPrefix))\"; nothing "
+                "\(request.archive) \(Self.noKeysText) \"\(BytesText.escaped(request.onlyPrefix))\"; nothing "
                     + "was written")
         }
-        let under = request.prefix + request.onlyPrefix
+        let under = request.restoredKey(request.onlyPrefix)
         let there = try await patiently { () async throws(DestinationError) in
-            try await destination.firstKey(withPrefix: under)
+            request.keepsDatabases ? nil : try await destination.firstKey(withPrefix: under)
         }
         if let there {
             say(
@@ -179,7 +193,8 @@ package struct IntoRun {
     }
 
     private func save(_ progress: IntoProgress) throws(EngineError) {
-        do throws(EngineError) { try progress.save(request.progressPath) } catch {
+        guard let path = request.progressPath else { return }
+        do throws(EngineError) { try progress.save(path) } catch {
             throw .mismatch(
                 "can't write the restore progress file (\(error)); give a writable path with --progress")
         }
@@ -187,7 +202,8 @@ package struct IntoRun {
 
     // MARK: - The puts
 
-    private func put(_ keys: ArchiveKeys, _ progress: inout IntoProgress) async throws(IntoError) {
+    /// Returns the number of expired keys.
+    private func put(_ keys: ArchiveKeys, _ progress: inout IntoProgress) async throws(IntoError) -> UInt64 {
         let (events, feed) = AsyncStream.makeStream(of: Event.self)
         let isOver = Flag()
         defer { isOver.set() }
@@ -210,6 +226,7 @@ package struct IntoRun {
         var savedAt = start
         var isRead = false
         var largeCollection: Int?
+        var expired: UInt64 = 0
         let keysBefore = progress.answered.keys
         defer { progress.answered = window.answered }
         var next = events.makeAsyncIterator()
@@ -227,12 +244,15 @@ package struct IntoRun {
                 }
                 pacer.take(at: clock())
                 let number = window.begin(record.position, bytes: record.bytes)
-                let key = request.prefix + record.position.key
+                let key = request.restoredKey(record.position.key)
+                // It is sent anyway, because the shard's clock decides.
+                let hasExpired = record.end.map { Double($0) <= Date().timeIntervalSince1970 * 1_000 } ?? false
+                if hasExpired { expired += 1 }
                 if record.page.map(CollectionRestore.isLarge) == true { largeCollection = number }
-                send(number, key, record, isOver, feed)
+                send(number, key, record, hasExpired: hasExpired, isOver, feed)
             }
-            if isRead, window.isEmpty { return }
-            guard let event = await next.next() else { return }
+            if isRead, window.isEmpty { return expired }
+            guard let event = await next.next() else { return expired }
             switch event {
             case .answered(let number, let wasWritten):
                 window.finish(number, wasWritten: wasWritten)
@@ -265,10 +285,10 @@ package struct IntoRun {
 
     /// Puts until it is answered, refused, or nobody wants it any more.
     private func send(
-        _ number: Int, _ key: [UInt8], _ record: ArchiveKeys.Record, _ isOver: Flag,
+        _ number: Int, _ key: [UInt8], _ record: ArchiveKeys.Record, hasExpired: Bool, _ isOver: Flag,
         _ feed: AsyncStream<Event>.Continuation
     ) {
-        let (destination, existing, pause) = (destination, request.existing, request.pause)
+        let (destination, existing, pause, isDryRun) = (destination, request.existing, request.pause, request.isDryRun)
         let collection: CollectionRestore? = record.page.map {
             CollectionRestore(
                 key: key, position: record.position, first: $0, request: request, destination: destination)
@@ -278,12 +298,13 @@ package struct IntoRun {
                 do throws(DestinationError) {
                     var wasWritten = true
                     switch (existing, collection) {
+                    case _ where isDryRun: wasWritten = try await !destination.contains(key)
                     case (_, let collection?): wasWritten = try await collection.run() || existing == .overwrite
                     case (.overwrite, nil): try await destination.put(key, record.value, end: record.end)
                     case (.keep, nil):
                         wasWritten = try await destination.putIfAbsent(key, record.value, end: record.end)
                     }
-                    feed.yield(.answered(number, wasWritten: wasWritten))
+                    feed.yield(.answered(number, wasWritten: wasWritten || hasExpired))
                     return
                 } catch {
                     feed.yield(.failed(error))
@@ -317,7 +338,9 @@ package struct IntoRun {
     }
 
     private func resumeHint(_ window: PutWindow) -> String {
-        "\(window.answered.keys) keys are restored; repeat the command to resume (\(request.progressPath))"
+        guard !request.isDryRun else { return "nothing was written" }
+        return "\(window.answered.keys) keys are restored; repeat the command"
+            + (request.progressPath.map { " to resume (\($0))" } ?? "")
     }
 
     // MARK: - Errors

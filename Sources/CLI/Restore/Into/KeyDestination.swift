@@ -10,6 +10,7 @@ package protocol KeyDestination: Sendable {
     func put(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError)
     /// Returns whether the key was absent, and is there now.
     func putIfAbsent(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) -> Bool
+    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool
     /// Returns whether the transaction committed.
     func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool
 }

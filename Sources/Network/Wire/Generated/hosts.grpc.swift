@@ -113,6 +113,19 @@ public enum Flotilla_V1_Hosts: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "RunBackupTask" metadata.
+        public enum RunBackupTask: Sendable {
+            /// Request type for "RunBackupTask".
+            public typealias Input = Flotilla_V1_HostsDocument
+            /// Response type for "RunBackupTask".
+            public typealias Output = Flotilla_V1_HostsDocument
+            /// Descriptor for "RunBackupTask".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Hosts"),
+                method: "RunBackupTask",
+                type: .unary
+            )
+        }
         /// Namespace for "ReplicaMetrics" metadata.
         public enum ReplicaMetrics: Sendable {
             /// Request type for "ReplicaMetrics".
@@ -148,6 +161,7 @@ public enum Flotilla_V1_Hosts: Sendable {
             Identify.descriptor,
             Claim.descriptor,
             InspectBackup.descriptor,
+            RunBackupTask.descriptor,
             ReplicaMetrics.descriptor,
             ReplicaReadiness.descriptor
         ]
@@ -298,6 +312,24 @@ extension Flotilla_V1_Hosts {
         ///     to an internal error.
         /// - Returns: A streaming response of `Flotilla_V1_HostsDocument` messages.
         func inspectBackup(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument>
+
+        /// Handle the "RunBackupTask" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_HostsDocument` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_HostsDocument` messages.
+        func runBackupTask(
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument>
@@ -473,6 +505,24 @@ extension Flotilla_V1_Hosts {
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>
 
+        /// Handle the "RunBackupTask" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_HostsDocument` message.
+        func runBackupTask(
+            request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>
+
         /// Handle the "ReplicaMetrics" method.
         ///
         /// > Source IDL Documentation:
@@ -642,6 +692,24 @@ extension Flotilla_V1_Hosts {
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_HostsDocument
 
+        /// Handle the "RunBackupTask" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_HostsDocument` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_HostsDocument` to respond with.
+        func runBackupTask(
+            request: Flotilla_V1_HostsDocument,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_HostsDocument
+
         /// Handle the "ReplicaMetrics" method.
         ///
         /// > Source IDL Documentation:
@@ -762,6 +830,17 @@ extension Flotilla_V1_Hosts.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Flotilla_V1_Hosts.Method.RunBackupTask.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            handler: { request, context in
+                try await self.runBackupTask(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Flotilla_V1_Hosts.Method.ReplicaMetrics.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
@@ -860,6 +939,17 @@ extension Flotilla_V1_Hosts.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument> {
         let response = try await self.inspectBackup(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func runBackupTask(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_HostsDocument> {
+        let response = try await self.runBackupTask(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -976,6 +1066,19 @@ extension Flotilla_V1_Hosts.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument> {
         return GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>(
             message: try await self.inspectBackup(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func runBackupTask(
+        request: GRPCCore.ServerRequest<Flotilla_V1_HostsDocument>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_HostsDocument> {
+        return GRPCCore.ServerResponse<Flotilla_V1_HostsDocument>(
+            message: try await self.runBackupTask(
                 request: request.message,
                 context: context
             ),
@@ -1173,6 +1276,29 @@ extension Flotilla_V1_Hosts {
         ///       already finished.
         /// - Returns: The result of `handleResponse`.
         func inspectBackup<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "RunBackupTask" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func runBackupTask<Result>(
             request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
             serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
@@ -1481,6 +1607,40 @@ extension Flotilla_V1_Hosts {
             )
         }
 
+        /// Call the "RunBackupTask" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+        ///   - serializer: A serializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_HostsDocument` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func runBackupTask<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_HostsDocument>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_HostsDocument>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Hosts.Method.RunBackupTask.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
         /// Call the "ReplicaMetrics" method.
         ///
         /// > Source IDL Documentation:
@@ -1749,6 +1909,35 @@ extension Flotilla_V1_Hosts.ClientProtocol {
         }
     ) async throws -> Result where Result: Sendable {
         try await self.inspectBackup(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "RunBackupTask" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_HostsDocument` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func runBackupTask<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.runBackupTask(
             request: request,
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_HostsDocument>(),
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_HostsDocument>(),
@@ -2044,6 +2233,39 @@ extension Flotilla_V1_Hosts.ClientProtocol {
             metadata: metadata
         )
         return try await self.inspectBackup(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "RunBackupTask" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On a host: probes a backup target, or creates, lists, verifies or restores backups with the host's access to it.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func runBackupTask<Result>(
+        _ message: Flotilla_V1_HostsDocument,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_HostsDocument>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_HostsDocument>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.runBackupTask(
             request: request,
             options: options,
             onResponse: handleResponse

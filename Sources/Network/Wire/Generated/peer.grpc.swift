@@ -100,6 +100,19 @@ public enum Flotilla_V1_Peer: Sendable {
                 type: .unary
             )
         }
+        /// Namespace for "Cut" metadata.
+        public enum Cut: Sendable {
+            /// Request type for "Cut".
+            public typealias Input = Flotilla_V1_CutRequest
+            /// Response type for "Cut".
+            public typealias Output = Flotilla_V1_CutResponse
+            /// Descriptor for "Cut".
+            public static let descriptor = GRPCCore.MethodDescriptor(
+                service: GRPCCore.ServiceDescriptor(fullyQualifiedService: "flotilla.v1.Peer"),
+                method: "Cut",
+                type: .unary
+            )
+        }
         /// Namespace for "Identify" metadata.
         public enum Identify: Sendable {
             /// Request type for "Identify".
@@ -199,6 +212,7 @@ public enum Flotilla_V1_Peer: Sendable {
             ReadExport.descriptor,
             FinishExport.descriptor,
             CloseExport.descriptor,
+            Cut.descriptor,
             Identify.descriptor,
             PrepareShard.descriptor,
             ShardChanges.descriptor,
@@ -332,6 +346,24 @@ extension Flotilla_V1_Peer {
             request: GRPCCore.StreamingServerRequest<Flotilla_V1_CloseExportRequest>,
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CloseExportResponse>
+
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+        ///
+        /// - Parameters:
+        ///   - request: A streaming request of `Flotilla_V1_CutRequest` messages.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A streaming response of `Flotilla_V1_CutResponse` messages.
+        func cut(
+            request: GRPCCore.StreamingServerRequest<Flotilla_V1_CutRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CutResponse>
 
         /// Handle the "Identify" method.
         ///
@@ -572,6 +604,24 @@ extension Flotilla_V1_Peer {
             context: GRPCCore.ServerContext
         ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CloseExportResponse>
 
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CutRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A response containing a single `Flotilla_V1_CutResponse` message.
+        func cut(
+            request: GRPCCore.ServerRequest<Flotilla_V1_CutRequest>,
+            context: GRPCCore.ServerContext
+        ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CutResponse>
+
         /// Handle the "Identify" method.
         ///
         /// > Source IDL Documentation:
@@ -811,6 +861,24 @@ extension Flotilla_V1_Peer {
             context: GRPCCore.ServerContext
         ) async throws -> Flotilla_V1_CloseExportResponse
 
+        /// Handle the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+        ///
+        /// - Parameters:
+        ///   - request: A `Flotilla_V1_CutRequest` message.
+        ///   - context: Context providing information about the RPC.
+        /// - Throws: Any error which occurred during the processing of the request. Thrown errors
+        ///     of type `RPCError` are mapped to appropriate statuses. All other errors are converted
+        ///     to an internal error.
+        /// - Returns: A `Flotilla_V1_CutResponse` to respond with.
+        func cut(
+            request: Flotilla_V1_CutRequest,
+            context: GRPCCore.ServerContext
+        ) async throws -> Flotilla_V1_CutResponse
+
         /// Handle the "Identify" method.
         ///
         /// > Source IDL Documentation:
@@ -1013,6 +1081,17 @@ extension Flotilla_V1_Peer.StreamingServiceProtocol {
             }
         )
         router.registerHandler(
+            forMethod: Flotilla_V1_Peer.Method.Cut.descriptor,
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CutRequest>(),
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CutResponse>(),
+            handler: { request, context in
+                try await self.cut(
+                    request: request,
+                    context: context
+                )
+            }
+        )
+        router.registerHandler(
             forMethod: Flotilla_V1_Peer.Method.Identify.descriptor,
             deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_IdentifyRequest>(),
             serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_IdentifyResponse>(),
@@ -1144,6 +1223,17 @@ extension Flotilla_V1_Peer.ServiceProtocol {
         context: GRPCCore.ServerContext
     ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CloseExportResponse> {
         let response = try await self.closeExport(
+            request: GRPCCore.ServerRequest(stream: request),
+            context: context
+        )
+        return GRPCCore.StreamingServerResponse(single: response)
+    }
+
+    public func cut(
+        request: GRPCCore.StreamingServerRequest<Flotilla_V1_CutRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.StreamingServerResponse<Flotilla_V1_CutResponse> {
+        let response = try await self.cut(
             request: GRPCCore.ServerRequest(stream: request),
             context: context
         )
@@ -1310,6 +1400,19 @@ extension Flotilla_V1_Peer.SimpleServiceProtocol {
     ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CloseExportResponse> {
         return GRPCCore.ServerResponse<Flotilla_V1_CloseExportResponse>(
             message: try await self.closeExport(
+                request: request.message,
+                context: context
+            ),
+            metadata: [:]
+        )
+    }
+
+    public func cut(
+        request: GRPCCore.ServerRequest<Flotilla_V1_CutRequest>,
+        context: GRPCCore.ServerContext
+    ) async throws -> GRPCCore.ServerResponse<Flotilla_V1_CutResponse> {
+        return GRPCCore.ServerResponse<Flotilla_V1_CutResponse>(
+            message: try await self.cut(
                 request: request.message,
                 context: context
             ),
@@ -1547,6 +1650,29 @@ extension Flotilla_V1_Peer {
             deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CloseExportResponse>,
             options: GRPCCore.CallOptions,
             onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CloseExportResponse>) async throws -> Result
+        ) async throws -> Result where Result: Sendable
+
+        /// Call the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CutRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CutRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CutResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        func cut<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CutRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CutRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CutResponse>,
+            options: GRPCCore.CallOptions,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CutResponse>) async throws -> Result
         ) async throws -> Result where Result: Sendable
 
         /// Call the "Identify" method.
@@ -1916,6 +2042,40 @@ extension Flotilla_V1_Peer {
             try await self.client.unary(
                 request: request,
                 descriptor: Flotilla_V1_Peer.Method.CloseExport.descriptor,
+                serializer: serializer,
+                deserializer: deserializer,
+                options: options,
+                onResponse: handleResponse
+            )
+        }
+
+        /// Call the "Cut" method.
+        ///
+        /// > Source IDL Documentation:
+        /// >
+        /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+        ///
+        /// - Parameters:
+        ///   - request: A request containing a single `Flotilla_V1_CutRequest` message.
+        ///   - serializer: A serializer for `Flotilla_V1_CutRequest` messages.
+        ///   - deserializer: A deserializer for `Flotilla_V1_CutResponse` messages.
+        ///   - options: Options to apply to this RPC.
+        ///   - handleResponse: A closure which handles the response and returns its result to
+        ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+        ///       already finished.
+        /// - Returns: The result of `handleResponse`.
+        public func cut<Result>(
+            request: GRPCCore.ClientRequest<Flotilla_V1_CutRequest>,
+            serializer: some GRPCCore.MessageSerializer<Flotilla_V1_CutRequest>,
+            deserializer: some GRPCCore.MessageDeserializer<Flotilla_V1_CutResponse>,
+            options: GRPCCore.CallOptions = .defaults,
+            onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CutResponse>) async throws -> Result = { response in
+                try response.message
+            }
+        ) async throws -> Result where Result: Sendable {
+            try await self.client.unary(
+                request: request,
+                descriptor: Flotilla_V1_Peer.Method.Cut.descriptor,
                 serializer: serializer,
                 deserializer: deserializer,
                 options: options,
@@ -2332,6 +2492,35 @@ extension Flotilla_V1_Peer.ClientProtocol {
         )
     }
 
+    /// Call the "Cut" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+    ///
+    /// - Parameters:
+    ///   - request: A request containing a single `Flotilla_V1_CutRequest` message.
+    ///   - options: Options to apply to this RPC.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func cut<Result>(
+        request: GRPCCore.ClientRequest<Flotilla_V1_CutRequest>,
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CutResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        try await self.cut(
+            request: request,
+            serializer: GRPCProtobuf.ProtobufSerializer<Flotilla_V1_CutRequest>(),
+            deserializer: GRPCProtobuf.ProtobufDeserializer<Flotilla_V1_CutResponse>(),
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
     /// Call the "Identify" method.
     ///
     /// > Source IDL Documentation:
@@ -2724,6 +2913,39 @@ extension Flotilla_V1_Peer.ClientProtocol {
             metadata: metadata
         )
         return try await self.closeExport(
+            request: request,
+            options: options,
+            onResponse: handleResponse
+        )
+    }
+
+    /// Call the "Cut" method.
+    ///
+    /// > Source IDL Documentation:
+    /// >
+    /// > On a shard group's leader: one step of choosing the log index at which a backup copies the group.
+    ///
+    /// - Parameters:
+    ///   - message: request message to send.
+    ///   - metadata: Additional metadata to send, defaults to empty.
+    ///   - options: Options to apply to this RPC, defaults to `.defaults`.
+    ///   - handleResponse: A closure which handles the response and returns its result to
+    ///       the caller. Returning from the closure will cancel the RPC if it hasn't
+    ///       already finished.
+    /// - Returns: The result of `handleResponse`.
+    public func cut<Result>(
+        _ message: Flotilla_V1_CutRequest,
+        metadata: GRPCCore.Metadata = [:],
+        options: GRPCCore.CallOptions = .defaults,
+        onResponse handleResponse: @Sendable @escaping (GRPCCore.ClientResponse<Flotilla_V1_CutResponse>) async throws -> Result = { response in
+            try response.message
+        }
+    ) async throws -> Result where Result: Sendable {
+        let request = GRPCCore.ClientRequest<Flotilla_V1_CutRequest>(
+            message: message,
+            metadata: metadata
+        )
+        return try await self.cut(
             request: request,
             options: options,
             onResponse: handleResponse

@@ -83,6 +83,7 @@ package struct CallRule: Sendable {
         "Hosts/List": monitor,
         "Hosts/Change": audited(Flotilla_V1_HostsDocument.self),
         "Hosts/Initialize": audited(Flotilla_V1_HostsDocument.self),
+        "Hosts/RunBackupTask": audited(Flotilla_V1_HostsDocument.self),
         "Hosts/Report": node,
         "Hosts/Identify": node,
         "Hosts/Claim": node,
@@ -103,6 +104,7 @@ package struct CallRule: Sendable {
         "Peer/ReadExport": admin,
         "Peer/FinishExport": admin,
         "Peer/CloseExport": admin,
+        "Peer/Cut": admin,
         "Peer/Raft": node,
         "Peer/TakeSnapshot": node,
         // During a backup or a check, clients take the refusal as proof that the node is alive.

@@ -110,7 +110,8 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         var terms = ExportTerms(formats: request.formats, receivers: Int(request.receivers))
         var source = Flotilla_V1_ExportSource()
         if case .copy(let copy)? = request.what {
-            source.leads = try await node.confirmBackupSource(mustLead: copy.fromLeader)
+            // The node led when it confirmed the cut.
+            source.leads = copy.checkpoint > 0 ? true : try await node.confirmBackupSource(mustLead: copy.fromLeader)
             (source.id, source.engine) = (node.options.id, node.engine.name.rawValue)
             terms.formats = [ChunkFormat.portable]
         }
@@ -129,7 +130,9 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
             return try await node.openSnapshot(for: receiver, ticket, receiverSupports: newest, verifier: verifier)
         case .shard(let shard):
             return try await needMoves().source.openExport(of: ShardEpoch(shard), isWhole: request.whole, ticket)
-        case .copy: return try await node.openSnapshot(for: nil, ticket, receiverSupports: newest, verifier: verifier)
+        case .copy(let copy):
+            let verifier = copy.checkpoint > 0 ? try needMoves().source.comparer.pinned(at: copy.checkpoint) : verifier
+            return try await node.openSnapshot(for: nil, ticket, receiverSupports: newest, verifier: verifier)
         case .repair(let wire):
             let repair = RepairRequest(
                 scope: try CheckScope(wire: wire.scope), index: wire.index, receiver: ReplicaID(wire.receiver),
@@ -172,6 +175,19 @@ struct PeerService<Machine: StateMachine>: Flotilla_V1_Peer.SimpleServiceProtoco
         try checkGroup(GroupID(request.gid))
         node.exports.close(request.id)
         return Flotilla_V1_CloseExportResponse()
+    }
+
+    func cut(request: Flotilla_V1_CutRequest, context: ServerContext) async throws -> Flotilla_V1_CutResponse {
+        guard node.host != nil else { throw node.unavailable() }
+        try node.check(Party(request.party))
+        let witness = try needMoves().source.comparer.witness
+        var response = Flotilla_V1_CutResponse()
+        switch request.step {
+        case .pin: response.index = try await witness.pinCut()
+        case .confirm: try await witness.confirmCut(at: request.index)
+        case .unspecified, .UNRECOGNIZED: _ = try await node.confirmBackupSource(mustLead: true)
+        }
+        return response
     }
 
     // MARK: - Moves

@@ -1,42 +1,49 @@
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaPlacement
 internal import FoundationEssentials
 internal import Glibc
 
-struct BackupError: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
-}
-
 /// Work on a backup's files. It runs in a `BackupWorker` process, so that a stalled mount or a damaged file cannot stop
 /// the host.
 struct BackupJob: Codable, Sendable {
     enum Operation: Codable, Sendable {
-        /// Creates, stores and verifies a backup. Returns its size.
+        /// Creates, stores and verifies a backup. Returns a `BackupReceipt`.
         case create(clientArguments: [String])
         /// Returns whether there were any files.
         case delete
-        /// Returns the location if it is a backup, or else each cluster's newest verified backup below it.
-        case find
+        /// Returns the `StoredBackup`s at the location.
+        case list(readsReceipts: Bool)
+        /// Returns a `TargetListing` of the target.
+        case survey
+        /// Returns a `TargetListing` with only the marker.
+        case probe
+        /// Returns a `BackupVerdict`.
+        case verify
+        /// Runs `flotilla backup restore`, and returns its output.
+        case restoreKeys(arguments: [String])
         /// Verifies these groups' files, and that the engine may hold them. Returns a `BackupSummary`.
         case inspect(groups: [GroupID], engine: EngineName)
         case restore(ReplicaRestore)
     }
 
+    private static let outputBytesMax: Int = 3 << 20
     /// The capacity of a pipe.
-    private static let outputBytesMax: Int = 64 << 10
+    private static let pieceBytes: Int = 64 << 10
+    private static let pollInterval: Duration = .milliseconds(200)
 
     let operation: Operation
     let location: BackupLocation
     let dataDirectory: String
+    /// It is checked first.
+    var target: BackupTarget?
 
     private var timeLimit: Duration {
         switch operation {
-        case .find: .seconds(30)
-        case .delete: .seconds(600)
-        case .create, .inspect, .restore: BackupWorker.timeLimit
+        case .list(readsReceipts: false), .survey, .probe: .seconds(30)
+        case .list, .delete: .seconds(600)
+        case .create, .inspect, .restore, .verify, .restoreKeys: BackupWorker.timeLimit
         }
     }
 
@@ -47,16 +54,29 @@ struct BackupJob: Codable, Sendable {
     func run<Value: Decodable>(returning: Value.Type) async throws -> Value {
         let exit = Wakeup()
         let worker = try SupervisedProcess(words()) { exit.signal() }
-        await exit.wait(upTo: timeLimit)
+        let deadline = ContinuousClock.now + timeLimit
+        var output: [UInt8] = []
+        while worker.child.isRunning, !Task.isCancelled, .now < deadline, output.count <= Self.outputBytesMax {
+            await exit.wait(upTo: Self.pollInterval)
+            output += worker.readOutput(upTo: Self.pieceBytes)
+        }
         guard let code = worker.child.exitCode else {
             worker.child.terminate()
             // Waits also in a cancelled task, because the caller may delete the worker's files next.
             await Task { await exit.wait(upTo: BackupWorker.stopTime + .seconds(1)) }.value
+            if output.count > Self.outputBytesMax { throw BackupError("\(location) has too many backups to list") }
             throw BackupError(Task.isCancelled ? "it was interrupted" : "\(location) took longer than \(timeLimit)")
         }
         // A worker that was killed has left its children in its process group.
         if code > 128 { kill(-worker.child.id, SIGTERM) }
-        guard code == 0 else { throw BackupError(worker.readFailure()) }
-        return try JSONDecoder().decode(Value.self, from: Data(worker.readOutput(upTo: Self.outputBytesMax)))
+        guard code == 0 else { throw BackupError(worker.readFailure(after: output)) }
+        return try JSONDecoder().decode(Value.self, from: Data(output + worker.readOutput(upTo: Self.pieceBytes)))
     }
+}
+
+/// What a host has found at a target.
+struct TargetListing: Codable, Sendable {
+    var marker: String?
+    /// The numbers of this cluster's complete backups.
+    var numbers: [UInt64] = []
 }

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import FlotillaPlacement
@@ -14,7 +15,6 @@ package struct BackupWorker {
     package static let timeLimit: Duration = .seconds(86_400)
     /// `backup create` gets this long to release its hold on migrations.
     static let stopTime: Duration = .seconds(3)
-    private static let clustersListedMax: Int = 50
 
     private let job: BackupJob
     private let staging: BackupStaging
@@ -36,13 +36,25 @@ package struct BackupWorker {
     }
 
     private func execute() throws -> any Encodable {
-        switch job.operation {
-        case .create(let arguments): try create(arguments)
-        case .delete: try store().delete()
-        case .find: try find()
-        case .inspect(let groups, let engine): try inspect(groups, for: engine)
-        case .restore(let restore): try restore.execute(from: store())
-        }
+        if case .probe = job.operation { return TargetListing(marker: try job.target?.probe(staging)) }
+        let marker = try job.target?.check(staging)
+        let store = try job.location.store(staging)
+        do {
+            switch job.operation {
+            case .create(let arguments): return try create(arguments)
+            case .delete: return try delete()
+            case .list(let readsReceipts): return try store.list(readsReceipts: readsReceipts)
+            case .survey, .probe:
+                let backups = try store.list(readsReceipts: false).filter(\.hasFiles)
+                return TargetListing(
+                    marker: marker, numbers: backups.compactMap { BackupLayout.number(of: $0.location.name) })
+            case .verify: return try store.verify()
+            case .restoreKeys(let arguments):
+                return try runFlotilla(["backup", "restore", store.openArchive(groups: nil).path] + arguments)
+            case .inspect(let groups, let engine): return try inspect(groups, in: store, for: engine)
+            case .restore(let restore): return try restore.execute(from: store)
+            }
+        } catch { throw BackupError(store.describe("\(error)")) }
     }
 
     private static func stop() {
@@ -54,42 +66,54 @@ package struct BackupWorker {
         kill(0, SIGKILL)
     }
 
-    private func store() throws -> any BackupStore {
-        guard let path = job.location.bucketPath else { return DirectoryStore(path: job.location.description) }
-        return S3Store(bucketPath: path, rclone: try Rclone(), staging: staging)
-    }
-
-    private func create(_ clientArguments: [String]) throws -> UInt64 {
+    /// Returns the output.
+    private func runFlotilla(_ arguments: [String], check: () throws -> Void = {}) throws -> String {
         // A client's variables, such as FLOTILLA_USER, would replace the node's identity.
-        let environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("FLOTILLA_") }
+        var environment = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("FLOTILLA_") }
+        if job.location.bucketPath != nil { environment[BackupStaging.variable] = try staging.directory("child") }
         let flotilla = BackupTool(name: "flotilla", program: "/proc/self/exe", environment: environment)
-        var bytes: UInt64 = 0
-        try store().write { path in
-            try flotilla.run(["backup", "create", "--out", path] + clientArguments) {
-                try staging.checkSpace(for: path)
-            }
-            if let finding = try StoreVerifier.verify(path).damage.first {
-                throw BackupError("the new backup is damaged: \(finding.place): \(finding.problem); check the disk")
-            }
-            bytes = try Archive(path).manifest.fileBytes
+        do { return try flotilla.run(arguments + ["-w", "json"], check: check).joined() } catch {
+            throw BackupError(String("\(error)".trimmingPrefix("flotilla: ")))
         }
-        return bytes
     }
 
-    private func find() throws -> [BackupLocation] {
-        let files = try store().list()
-        if files.contains("MANIFEST.json") { return [job.location] }
-        return try BackupLayout.newestVerified(among: files).prefix(Self.clustersListedMax).map(job.location.appending)
+    private func create(_ clientArguments: [String]) throws -> BackupReceipt {
+        let (location, isLocal) = (job.location, job.location.bucketPath == nil)
+        try job.target?.makeDirectory(location)
+        let written = isLocal ? location.description : try staging.directory("child")
+        let output = try runFlotilla(["backup", "create", "--out", location.description] + clientArguments) {
+            try staging.checkSpace(for: written)
+        }
+        // An upload verifies itself.
+        if isLocal, let finding = try StoreVerifier.verify(written).damage.first {
+            throw BackupError("the new backup is damaged: \(finding.place): \(finding.problem); check the disk")
+        }
+        // The share may have been unmounted meanwhile.
+        try job.target?.check(staging)
+        let receipt = try JSONDecoder().decode(BackupReceipt.self, from: Data(output.utf8))
+        try location.parent().store(staging).write(
+            location.name + BackupLayout.markerSuffix, Array(JSONEncoder().encode(receipt)))
+        return receipt
     }
 
-    private func inspect(_ groups: [GroupID], for engine: EngineName) throws -> BackupSummary {
-        let backup = try Backup(Archive(store().read(groups: groups)))
+    private func delete() throws -> Bool {
+        let (store, name) = (try job.location.parent().store(staging), job.location.name)
+        let names = try store.names(in: "")
+        let hasMarker = names.contains(name + BackupLayout.markerSuffix)
+        if hasMarker { try store.delete(file: name + BackupLayout.markerSuffix) }
+        if names.contains(name) { try store.delete(folder: name) }
+        return hasMarker || names.contains(name)
+    }
+
+    private func inspect(_ groups: [GroupID], in store: any BackupStore, for engine: EngineName) throws -> BackupSummary
+    {
+        let backup = try Backup(store.openArchive(groups: groups))
         try VersionGate.checkEngine(engine, active: ClusterVersion(of: backup.controller.header))
         try backup.verifyFiles(of: groups)
         var summary = BackupSummary(
             location: job.location, seal: backup.archive.seal, createdAt: backup.archive.manifest.createdAtMs,
             shards: backup.map.shardCount, groups: backup.archive.manifest.groups.map(\.gid))
-        summary.needsTLS = try backup.hasAuthentication()
+        (summary.needsTLS, summary.warning) = (try backup.hasAuthentication(), backup.archive.consistencyWarning)
         if let record = try HostsRecord(of: backup.controller.header) {
             guard let registry = try? JSONDecoder().decode(HostRegistry.self, from: Data(record.document)) else {
                 throw BackupError("this build cannot read the backup's settings; use the release that made it")

@@ -1,4 +1,5 @@
 internal import Engines
+internal import FlotillaBackup
 internal import FlotillaInspect
 internal import FlotillaPlacement
 internal import FlotillaServer
@@ -28,7 +29,7 @@ struct ReplicaRestore: Codable, Sendable {
 
     /// Runs in the worker. Returns the number of keys.
     func execute(from store: any BackupStore) throws -> UInt64 {
-        let backup = try Backup(Archive(store.read(groups: [gid])))
+        let backup = try Backup(store.openArchive(groups: [gid]))
         guard backup.archive.seal == source.seal else {
             throw BackupError("\(source.location) has changed since `init`; put the original backup back")
         }

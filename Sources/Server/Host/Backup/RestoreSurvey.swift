@@ -1,4 +1,5 @@
 internal import Client
+internal import FlotillaBackup
 internal import FlotillaPlacement
 internal import FlotillaServer
 internal import Keyspace
@@ -21,10 +22,13 @@ struct BackupInspection: Codable, Sendable {
         guard await agent.registry == nil else { throw InitSurvey.alreadyInitialized(agent.options.address) }
         let engine = await agent.engine
         let job = BackupJob(
-            operation: groups.map { .inspect(groups: $0, engine: engine) } ?? .find, location: location,
+            operation: groups.map { .inspect(groups: $0, engine: engine) } ?? .list(readsReceipts: false),
+            location: location,
             dataDirectory: agent.options.gateway.directory)
         do {
-            if groups == nil { return Response(found: try await job.run(returning: [BackupLocation].self)) }
+            if groups == nil {
+                return Response(found: try await job.run(returning: [StoredBackup].self).map(\.location))
+            }
             return Response(summary: try await job.run(returning: BackupSummary.self))
         } catch { return Response(problem: "\(error)") }
     }
@@ -38,14 +42,23 @@ struct RestoreSurvey: Sendable {
     /// Chooses a backup, assigns its groups to the registry's hosts, and has each host verify its part.
     func seed(_ registry: inout HostRegistry, from location: BackupLocation, for request: InitRequest) async throws {
         let searches = try await ask(registry.hosts.map { ($0, BackupInspection(location: location, groups: nil)) })
-        guard let chosen = try BackupLayout.choose(from: searches.flatMap(\.response.found)) else {
-            let problem = searches.compactMap { host, response in response.problem.map { " (\(host.address): \($0))" } }
+        let found = searches.flatMap(\.response.found)
+        let problem = searches.compactMap { host, response in response.problem.map { "\(host.address): \($0)" } }.first
+        guard let chosen = try BackupLayout.choose(from: found) else {
             throw KvError(
                 .failedPrecondition,
-                "no host finds a backup at \(location)\(problem.first ?? ""); give a backup or a schedule's target")
+                "no host finds a backup at \(location)\(problem.map { " (\($0))" } ?? ""); give a backup or a schedule's target"
+            )
         }
+        // All hosts see the same bucket, but a directory may have newer backups on the host that cannot read it.
+        if let problem, chosen != location, location.bucketPath == nil {
+            throw KvError(
+                .failedPrecondition,
+                "the newest backup may be unreadable (\(problem)); \(Self.remedy(BackupLayout.choices(among: found)))")
+        }
+        let remedy = Self.remedy(BackupLayout.choices(among: found, except: chosen))
         let readers = searches.filter { $0.response.found.contains(chosen) }.map(\.host)
-        let summary = try await verify(chosen, [(readers[0], [])])[0]
+        let summary = try await verify(chosen, [(readers[0], [])], remedy: remedy)[0]
         guard options.gateway.clientSecurity.usesTLS || !summary.needsTLS else {
             throw KvError(
                 .failedPrecondition,
@@ -54,29 +67,32 @@ struct RestoreSurvey: Sendable {
         registry.settings = request.settings(over: summary.settings ?? registry.settings)
         try registry.restore(summary, on: readers.map(\.id), now: BackupSchedule.now)
         let parts = readers.map { ($0, registry.replicas(on: $0.id).map(\.gid)) }.filter { !$1.isEmpty }
-        guard try await verify(chosen, parts).allSatisfy({ $0 == summary }) else {
+        guard try await verify(chosen, parts, remedy: remedy).allSatisfy({ $0 == summary }) else {
             throw KvError(.failedPrecondition, "the hosts have different backups at \(chosen); keep only one of them")
         }
     }
 
-    private func verify(_ location: BackupLocation, _ parts: [(ManagedHost, [GroupID])]) async throws -> [BackupSummary]
+    private static func remedy(_ choices: String?) -> String {
+        "fix that, or give --from " + (choices.map { "one of these: \($0)" } ?? "another backup")
+    }
+
+    private func verify(_ location: BackupLocation, _ parts: [(ManagedHost, [GroupID])], remedy: String) async throws
+        -> [BackupSummary]
     {
         try await ask(parts.map { ($0, BackupInspection(location: location, groups: $1)) }).map { host, response in
             if let summary = response.summary { return summary }
             throw KvError(
                 .failedPrecondition,
-                """
-                \(host.address) cannot restore \(location): \(response.problem ?? "no response"); fix that, or give \
-                --from another backup
-                """)
+                "\(host.address) cannot restore \(location): \(response.problem ?? "no response"); \(remedy)")
         }
     }
 
     private func inspect(_ host: ManagedHost, _ request: BackupInspection) async throws -> BackupInspection.Response {
         do {
-            return try await peers.send(
-                BackupInspection.rpc, request, to: host.address, timeout: BackupWorker.timeLimit)
-        } catch { throw KvError(error) }
+            return try await peers.whileResponding(host.address) {
+                try await peers.send(BackupInspection.rpc, request, to: host.address, timeout: BackupWorker.timeLimit)
+            }
+        } catch let error as ClientError { throw KvError(error) }
     }
 
     private typealias Reply = (host: ManagedHost, response: BackupInspection.Response)

@@ -15,6 +15,7 @@ struct HostService: RegistrableRPCService {
             return NoContent()
         }
         BackupInspection.rpc.serve(with: &router) { try await $0.execute(on: agent) }
+        BackupTask.rpc.serve(with: &router) { try await $0.execute(on: agent) }
         ControllerRPC.list.serve(with: &router) { _ in throw await agent.redirect() }
         ControllerRPC.change.serve(with: &router) { _ in throw await agent.redirect() }
         ControllerRPC.report.serve(with: &router) { _ in throw await agent.redirect() }

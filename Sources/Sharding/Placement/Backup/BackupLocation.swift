@@ -2,7 +2,7 @@ package import Keyspace
 
 /// An absolute path on the hosts, or `s3://BUCKET/PREFIX`. It never contains credentials.
 package struct BackupLocation: Sendable, Hashable, Codable, CustomStringConvertible {
-    private static let scheme: String = "s3://"
+    package static let scheme: String = "s3://"
     private static let bytesMax: Int = 900
 
     package let description: String
@@ -40,6 +40,11 @@ package struct BackupLocation: Sendable, Hashable, Codable, CustomStringConverti
     package var bucketPath: String? {
         description.hasPrefix(Self.scheme) ? String(description.dropFirst(Self.scheme.count)) : nil
     }
+
+    /// The last component.
+    package var name: String { String(description.split(separator: "/").last ?? "") }
+
+    package func parent() throws(KvError) -> BackupLocation { try Self(String(description.dropLast(name.count))) }
 
     package func appending(_ path: String) throws(KvError) -> BackupLocation { try Self("\(self)/\(path)") }
 }

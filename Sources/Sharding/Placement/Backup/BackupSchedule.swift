@@ -1,4 +1,5 @@
-/// The cluster's periodic backups. Times are Unix milliseconds, and never decide the order or expiry of backups.
+/// The cluster's periodic backups. Times are Unix milliseconds. They never decide the order of backups, and expiry never
+/// compares them with the present.
 ///
 ///     running ─> backups ─> obsolete ─> deleted and forgotten
 ///        └── failed or taken over ─┘
@@ -6,10 +7,14 @@ package struct BackupSchedule: Sendable, Equatable, Codable {
     package struct Settings: Sendable, Equatable, Codable {
         package static let everySecondsRange: ClosedRange<UInt64> = 1...31_622_400
         package static let keepRange: ClosedRange<Int> = 1...1_000
+        package static let keepPeriodsRange: ClosedRange<Int> = 0...400
 
         package let target: BackupLocation
         package let everySeconds: UInt64
         package let keep: Int
+        /// The days and weeks whose last backup is kept too. In a change, `nil` keeps the current value.
+        package var keepDaily: Int?
+        package var keepWeekly: Int?
 
         package init(target: BackupLocation, everySeconds: UInt64, keep: Int) {
             (self.target, self.everySeconds, self.keep) = (target, everySeconds, keep)
@@ -20,11 +25,21 @@ package struct BackupSchedule: Sendable, Equatable, Codable {
     package struct Run: Sendable, Equatable, Codable {
         /// Rises with each run of the cluster, also from one schedule to the next.
         package let number: UInt64
-        package let host: HostID
+        /// The host that wrote it. After the loss of that host, another that has found it.
+        package var host: HostID
         package let startedAt: UInt64
         /// `nil` unless the stored copy was verified.
         package var bytes: UInt64?
         package var milliseconds: UInt32 = 0
+        /// Why no consistent cut was taken.
+        package var inconsistency: String?
+        package var isMissing: Bool?
+        /// The finding of the latest verification.
+        package var damage: String?
+        /// Set after the retention was lowered, until the backup has been read back.
+        package var readBackID: UInt64?
+
+        package var isUsable: Bool { isMissing != true && damage == nil }
     }
 
     package struct Failure: Sendable, Equatable, Codable {
@@ -34,57 +49,30 @@ package struct BackupSchedule: Sendable, Equatable, Codable {
         package let count: Int
     }
 
-    /// One failure is normal when a host restarts.
-    private static let failuresTolerated: Int = 1
-    private static let graceSeconds: UInt64 = 120
-
     package var settings: Settings
     package let createdAt: UInt64
     package var isPaused: Bool = false
     /// Rises when the settings change, and when a run starts, renews its claim or ends.
     package var sequence: UInt64 = 0
     package var running: Run?
-    /// The verified backups, oldest first.
+    /// The backups that were verified, oldest first.
     package var backups: [Run] = []
     /// Expired backups and failed runs, whose files may be deleted.
     package var obsolete: [Run] = []
     package var failure: Failure?
+    /// Set by `backup now`, until a run with a higher number has ended.
+    package var requestedAfter: UInt64?
+    /// Each host's latest check of the target; `nil` before cluster version 5.
+    package var checks: [TargetCheck]?
 
     package init(_ settings: Settings, createdAt: UInt64) { (self.settings, self.createdAt) = (settings, createdAt) }
 
-    /// Since the newest verified backup began, or without one since the schedule was created.
-    package func ageSeconds(now: UInt64) -> UInt64 { (now - min(now, backups.last?.startedAt ?? createdAt)) / 1_000 }
+    package var usable: [Run] { backups.filter(\.isUsable) }
 
-    /// The age beyond which a whole interval has been missed.
-    private var ageSecondsMax: UInt64 {
-        2 * (settings.everySeconds + UInt64(backups.last?.milliseconds ?? 0) / 1_000) + Self.graceSeconds
-    }
-
-    /// Returns `nil` unless backups are failing or overdue. A paused schedule is neither.
-    package func problem(now: UInt64) -> String? {
-        guard !isPaused else { return nil }
-        if let failure, failure.count > Self.failuresTolerated {
-            return "the last \(failure.count) scheduled backups failed: \(failure.reason)"
-        }
-        guard ageSeconds(now: now) > ageSecondsMax else { return nil }
-        return """
-            the scheduled backup is overdue: none was verified for \(ageSeconds(now: now)) s, with an interval of \
-            \(settings.everySeconds) s; see `flotilla backup schedule`
-            """
-    }
-
-    /// Gauges.
-    package func metrics(now: UInt64) -> [(name: String, help: String, value: Double)] {
-        [
-            (
-                "flotilla_backup_age_seconds", "Age of the newest verified backup, or of the schedule if it has none.",
-                Double(ageSeconds(now: now))
-            ),
-            ("flotilla_backup_age_limit_seconds", "Age beyond which a backup is overdue.", Double(ageSecondsMax)),
-            ("flotilla_backup_failures", "Failed backups since the last verified one.", Double(failure?.count ?? 0)),
-            ("flotilla_backup_paused", "1 if the backup schedule is paused.", isPaused ? 1 : 0),
-            ("flotilla_backup_retained", "Verified backups that the schedule keeps.", Double(backups.count)),
-            ("flotilla_backup_size_bytes", "Size of the newest verified backup.", Double(backups.last?.bytes ?? 0)),
-        ]
+    /// Removes the details that release 0.3.0 does not record. Returns false if that would lose a requested change.
+    package mutating func reduceToVersion4() -> Bool {
+        for index in backups.indices { (backups[index].inconsistency, backups[index].readBackID) = (nil, nil) }
+        return settings.keepDaily == nil && settings.keepWeekly == nil && requestedAfter == nil && checks == nil
+            && backups.allSatisfy(\.isUsable)
     }
 }

@@ -1,4 +1,4 @@
-/// Decides when an idle host starts a backup or deletes one. All times are milliseconds.
+/// Decides when an idle host starts, reads back or deletes a backup, or surveys the target. All times are milliseconds.
 ///
 /// Intervals are measured in the host's uptime. The wall clock only estimates the newest backup's age just after a
 /// start, so a wrong clock causes at most one early backup per start.
@@ -7,6 +7,7 @@ package struct BackupTimer: Sendable {
         /// If it is a claim and the response has a run of this host, the host executes that run.
         case request(BackupChange)
         case delete(BackupSchedule.Run)
+        case readBack(BackupSchedule.Run)
     }
 
     package static let renewInterval: UInt64 = 10_000
@@ -17,6 +18,7 @@ package struct BackupTimer: Sendable {
     /// The copy of the registry that a host starts with may be outdated.
     private static let startupPeriod: UInt64 = 60_000
     private static let skewTolerated: UInt64 = 60_000
+    private static let readBackRetryDelay: UInt64 = 60_000
     private static let retryDelays: ClosedRange<UInt64> = 2_000...600_000
 
     private let host: HostID
@@ -26,6 +28,8 @@ package struct BackupTimer: Sendable {
     private var hasClaimed: Bool = false
     /// When this host last tried to delete each obsolete run.
     private var deletions: [UInt64: UInt64] = [:]
+    private var lastReadBack: (number: UInt64, id: UInt64?, at: UInt64)?
+    private var lastSurvey: (target: BackupLocation, createdAt: UInt64, at: UInt64)?
 
     package init(host: HostID) { self.host = host }
 
@@ -37,12 +41,45 @@ package struct BackupTimer: Sendable {
             return .request(.fail(number: run.number, reason: "the backup was interrupted"))
         }
         if let run = takeDeletion(from: schedule, uptime: uptime) { return .delete(run) }
+        if let run = takeReadBack(from: schedule, uptime: uptime) { return .readBack(run) }
         guard isDue(schedule, uptime: uptime), let rank = rank(in: registry, schedule) else { return nil }
         let since = dueSince ?? uptime
         dueSince = since
         guard uptime - since >= UInt64(rank) * Self.stagger else { return nil }
         hasClaimed = true
         return .request(.claim(host: host, sequence: schedule.sequence, now: now))
+    }
+
+    /// Returns true if the host is to survey the target now.
+    package mutating func startsSurvey(of schedule: BackupSchedule, uptime: UInt64) -> Bool {
+        // A restored cluster must not touch the old target before its operator resumes the schedule.
+        guard schedule.mayRun || !schedule.backups.isEmpty || schedule.checks != nil else { return false }
+        let interval = min(
+            max(schedule.settings.everySeconds * 1_000, TargetSurvey.intervals.lowerBound),
+            TargetSurvey.intervals.upperBound)
+        if let last = lastSurvey, (last.target, last.createdAt) == (schedule.settings.target, schedule.createdAt),
+            uptime - last.at < interval
+        {
+            return false
+        }
+        lastSurvey = (schedule.settings.target, schedule.createdAt, uptime)
+        return true
+    }
+
+    /// Makes the next survey due, because the host has something new to report.
+    package mutating func requestSurvey() { lastSurvey = nil }
+
+    private mutating func takeReadBack(from schedule: BackupSchedule, uptime: UInt64) -> BackupSchedule.Run? {
+        guard schedule.backups.contains(where: { $0.readBackID != nil }),
+            let run = schedule.kept.last(where: { $0.readBackID != nil && $0.host == host })
+        else { return nil }
+        if let last = lastReadBack, (last.number, last.id) == (run.number, run.readBackID),
+            uptime - last.at < Self.readBackRetryDelay || isDue(schedule, uptime: uptime)
+        {
+            return nil
+        }
+        lastReadBack = (run.number, run.readBackID, uptime)
+        return run
     }
 
     private mutating func observe(_ schedule: BackupSchedule, uptime: UInt64, now: UInt64) {
@@ -61,13 +98,15 @@ package struct BackupTimer: Sendable {
     }
 
     private func isDue(_ schedule: BackupSchedule, uptime: UInt64) -> Bool {
-        guard !schedule.isPaused, let sequence else { return false }
+        guard schedule.mayRun, let sequence else { return false }
         let (unchanged, interval) = (uptime - sequence.seenAt, schedule.settings.everySeconds * 1_000)
         if schedule.running != nil { return unchanged >= Self.lease }
+        if schedule.requestedAfter != nil { return true }
         if let failure = schedule.failure {
             let delay = Self.retryDelays.lowerBound << min(failure.count - 1, 16)
             return unchanged >= min(delay, Self.retryDelays.upperBound, interval)
         }
+        if schedule.backups.last?.isUsable == false { return true }
         return newest.map { $0.age + (uptime - $0.seenAt) >= interval } ?? true
     }
 

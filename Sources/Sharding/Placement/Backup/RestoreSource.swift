@@ -10,6 +10,8 @@ package struct BackupSummary: Sendable, Equatable, Codable {
     /// Includes the controller.
     package let groups: [GroupID]
     package var needsTLS: Bool = false
+    /// Set only if the backup is known to be inconsistent.
+    package var warning: String?
     /// `nil` if the cluster had no managed hosts.
     package var settings: HostRegistry.Settings?
     package var schedule: BackupSchedule.Settings?
@@ -28,6 +30,7 @@ package struct RestoreSource: Sendable, Equatable, Codable {
     package let createdAt: UInt64
     /// The first replica of each group. The planner may have replaced some before a slow host begins.
     package let replicas: [ManagedReplica]
+    package var warning: String?
 }
 
 extension HostRegistry {
@@ -49,7 +52,8 @@ extension HostRegistry {
         }
         settings.shards = summary.shards
         restoreSource = RestoreSource(
-            location: summary.location, seal: summary.seal, createdAt: summary.createdAt, replicas: replicas)
+            location: summary.location, seal: summary.seal, createdAt: summary.createdAt, replicas: replicas,
+            warning: summary.warning)
         backup = summary.schedule.map { BackupSchedule($0, createdAt: now) }
         backup?.isPaused = true
     }

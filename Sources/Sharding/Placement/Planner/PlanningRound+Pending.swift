@@ -47,6 +47,10 @@ extension PlanningRound {
             return wait(group.name, "it has no leader; start a majority of its hosts, or see `flotilla health`")
         }
         let text = "\(first.state == .initial ? "starting" : "restoring") on \(place(of: first))"
+        if let host = host(of: first), isDown(host) {
+            let retry = first.state == .restoring ? ", or repeat `init --from` on empty directories" : ""
+            return wait(group.name, "\(text) failed: the host is down; start it again\(retry)")
+        }
         guard let problem = report(of: first)?.problem else { return note(group.name, text) }
         wait(group.name, "\(text) failed: \(problem)")
     }

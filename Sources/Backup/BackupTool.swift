@@ -1,6 +1,6 @@
 internal import FlotillaCommandSupport
 internal import Glibc
-internal import Synchronization
+package import Synchronization
 
 /// Collects the last bytes that a child process writes.
 private final class OutputPipe {
@@ -29,20 +29,24 @@ private final class OutputPipe {
     }
 }
 
-/// A program that a `BackupWorker` runs.
-struct BackupTool {
-    static let isRunning: Atomic<Bool> = Atomic(false)
+/// A program that works on backups.
+package struct BackupTool: Sendable {
+    package static let isRunning: Atomic<Bool> = Atomic(false)
     private static let pollMicroseconds: UInt32 = 20_000
 
     let name: String
     let program: String
     let environment: [String: String]
 
+    package init(name: String, program: String, environment: [String: String]) {
+        (self.name, self.program, self.environment) = (name, program, environment)
+    }
+
     /// Returns the lines of its output.
     ///
     /// - Parameter check: is called while it runs, and stops it by throwing.
     @discardableResult
-    func run(_ arguments: [String], check: () throws -> Void = {}) throws -> [String] {
+    package func run(_ arguments: [String], check: () throws -> Void = {}) throws -> [String] {
         try check()
         let (output, errors) = try (OutputPipe(bytesMax: 16 << 20), OutputPipe(bytesMax: 16 << 10))
         Self.isRunning.store(true, ordering: .sequentiallyConsistent)
@@ -75,7 +79,7 @@ struct BackupTool {
         defer { close(input) }
         let tool = ChildProcess.Tool(name: name, path: program, environment: environment)
         do { return try ChildProcess(arguments, of: tool, input: input, output: output, errors: errors) } catch {
-            if error.isMissing { throw BackupError("\(name) is not installed; install it on every host") }
+            if error.isMissing { throw BackupError("\(name) is not installed; install it wherever S3 is used") }
             throw BackupError("cannot start \(name): \(error.reason)")
         }
     }

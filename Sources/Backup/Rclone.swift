@@ -3,14 +3,16 @@ internal import FoundationEssentials
 
 /// Access to S3. The endpoint and keys are required and rclone's configuration file is ignored, so it never contacts a
 /// default endpoint or an instance metadata service.
-struct Rclone {
+struct Rclone: Sendable {
     /// Other variables could make rclone skip files or print secrets.
     private static let inherited: Set<String> = [
         "PATH", "HOME", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR", "RCLONE_BWLIMIT",
     ]
     private static let flags: [String] = [
         "--config=", "--quiet", "--log-format=", "--retries=2", "--low-level-retries=3", "--contimeout=10s",
-        "--timeout=2m", "--s3-env-auth=false", "--s3-no-check-bucket",
+        "--timeout=2m", "--s3-env-auth=false", "--s3-no-check-bucket", "--transfers=16",
+        // Uploads are read back instead. An ETag need not be an MD5, and a HEAD for a version needs another permission.
+        "--ignore-checksum", "--s3-no-head",
     ]
 
     private let tool: BackupTool
@@ -24,7 +26,7 @@ struct Rclone {
         }
         func required(_ name: String) throws -> String {
             if let text = try value(name) { return text }
-            throw BackupError("S3 needs \(name) or \(name)_FILE in the environment of `flotilla start`")
+            throw BackupError("S3 needs \(name) or \(name)_FILE in the environment")
         }
         let endpoint = try required("AWS_ENDPOINT_URL")
         guard let url = URL(string: endpoint), ["http", "https"].contains(url.scheme), url.host()?.isEmpty == false,
@@ -44,6 +46,22 @@ struct Rclone {
         variables["AWS_EC2_METADATA_DISABLED"] = "true"
         tool = BackupTool(name: "rclone", program: "rclone", environment: variables.merging(keys) { $1 })
         secrets = keys.values.sorted { $0.count > $1.count }
+    }
+
+    /// Runs a command on these files below `source`. Those that do not exist are left out.
+    func run(
+        _ command: [String], files: [String], from source: String, to target: String, staging: BackupStaging,
+        check: () throws -> Void
+    ) throws {
+        guard !files.isEmpty else { return }
+        if let name = files.first(where: { $0.contains(where: \.isNewline) || $0.split(separator: "/").contains("..") })
+        {
+            throw BackupError("the manifest has the invalid file name \(name.debugDescription)")
+        }
+        let list = try staging.directory("lists") + "/\(UUID())"
+        try writeFile(list, Array(files.joined(separator: "\n").utf8))
+        defer { _ = unlinkFile(list) }
+        try run(command + ["--no-traverse", "--files-from-raw=\(list)", source, target], check: check)
     }
 
     @discardableResult

@@ -1,0 +1,138 @@
+internal import Engines
+internal import FlotillaInspect
+package import FlotillaPlacement
+internal import FoundationEssentials
+internal import Glibc
+
+/// The files below one `BackupLocation`. All names are relative to it.
+package protocol BackupStore {
+    var location: BackupLocation { get }
+    /// The directory in which `fetch` provides files.
+    var localPath: String { get }
+
+    /// The entries of a folder; none if it does not exist.
+    func names(in folder: String) throws -> [String]
+    /// Whether an entry that `names` has returned still holds a backup, as far as that is cheap to tell.
+    func holdsBackup(_ folder: String) -> Bool
+    /// Makes those of the files that exist readable below `localPath`.
+    func fetch(_ files: [String]) throws
+    /// Frees the space that `fetch` has taken.
+    func release(_ files: [String])
+    func write(_ file: String, _ bytes: [UInt8]) throws
+    func delete(file: String) throws
+    func delete(folder: String) throws
+}
+
+extension BackupLocation {
+    /// - Parameter heartbeat: is called often during a download.
+    package func store(_ staging: BackupStaging, heartbeat: @escaping () -> Void = {}) throws -> any BackupStore {
+        guard bucketPath != nil else { return try DirectoryStore(self) }
+        return S3Store(
+            location: self, rclone: try Rclone(), staging: staging, localPath: try staging.directory("\(UUID())"),
+            heartbeat: heartbeat)
+    }
+
+    /// In rclone's syntax.
+    var remote: String { ":s3:\(bucketPath ?? "")" }
+}
+
+private struct DirectoryStore: BackupStore {
+    let location: BackupLocation
+
+    var localPath: String { location.description }
+
+    init(_ location: BackupLocation) throws {
+        self.location = location
+        guard let temporary = ["/tmp", "/var/tmp"].first(where: { "\(location)/".hasPrefix("\($0)/") }),
+            let mounts = try? String(contentsOfFile: "/proc/self/mountinfo", encoding: .utf8)
+        else { return }
+        // The fourth field is the mounted directory, and the fifth its mount point. The last mount is the visible one.
+        let mount = mounts.split(separator: "\n").map { $0.split(separator: " ") }.last {
+            $0.count > 4 && "\(location)/".hasPrefix("\($0[4])/") && $0[4].hasPrefix(temporary)
+        }
+        guard mount?[3].contains("/systemd-private-") == true else { return }
+        throw BackupError(
+            "\(temporary) is private to the service (PrivateTmp), and is deleted when it stops; use a path below "
+                + "/var/backups/flotilla")
+    }
+
+    func names(in folder: String) throws -> [String] {
+        let path = folder.isEmpty ? localPath : "\(localPath)/\(folder)"
+        if let names = directoryEntries(path) { return names }
+        guard errno == ENOENT || errno == ENOTDIR else { throw ioError("reading \(path)") }
+        return []
+    }
+
+    func holdsBackup(_ folder: String) -> Bool {
+        [Archive.manifestName, Archive.sealName].allSatisfy { fileExists("\(localPath)/\(folder)/\($0)") }
+    }
+
+    func fetch(_ files: [String]) {}
+    func release(_ files: [String]) {}
+
+    func write(_ file: String, _ bytes: [UInt8]) throws {
+        try writeFile("\(localPath)/\(file)", bytes, sync: true)
+        GroupAccess(of: localPath)?.grant("\(localPath)/\(file)")
+        try syncDirectory(localPath)
+    }
+
+    func delete(file: String) throws { try delete(folder: file) }
+
+    func delete(folder: String) throws {
+        let path = "\(localPath)/\(folder)"
+        // A symbolic link is removed, not followed.
+        if !unlinkFile(path) { removeTree(path, itself: true) }
+        // Repeated for its error number.
+        if fileExists(path), remove(path) != 0 {
+            throw errno == ENOTEMPTY ? BackupError("cannot delete the files in \(path)") : ioError("deleting \(path)")
+        }
+    }
+}
+
+private struct S3Store: BackupStore {
+    let location: BackupLocation
+    let rclone: Rclone
+    let staging: BackupStaging
+    let localPath: String
+    let heartbeat: () -> Void
+
+    func names(in folder: String) throws -> [String] {
+        try rclone.run(["lsf", "--dir-slash=false", "\(location.remote)/\(folder)"], check: heartbeat)
+    }
+
+    func holdsBackup(_ folder: String) -> Bool { true }
+
+    func fetch(_ files: [String]) throws {
+        try rclone.run(["copy"], files: files, from: location.remote, to: localPath, staging: staging) {
+            heartbeat()
+            try staging.checkSpace(for: localPath)
+        }
+    }
+
+    func release(_ files: [String]) { for file in files { _ = unlinkFile("\(localPath)/\(file)") } }
+
+    func write(_ file: String, _ bytes: [UInt8]) throws {
+        try writeFile("\(localPath)/\(file)", bytes)
+        defer { release([file]) }
+        try rclone.upload([file], from: localPath, to: location, staging: staging)
+    }
+
+    /// `deletefile` would fail for a file that does not exist.
+    func delete(file: String) throws {
+        try rclone.run(["delete", "--max-depth=1", "--include=/\(file)", location.remote])
+    }
+
+    func delete(folder: String) throws { try rclone.run(["delete", "--fast-list", "\(location.remote)/\(folder)"]) }
+}
+
+extension Rclone {
+    /// Stores the files, and compares the stored bytes with them.
+    func upload(
+        _ files: [String], from directory: String, to location: BackupLocation, staging: BackupStaging,
+        check: () throws -> Void = {}
+    ) throws {
+        for command in [["copy", "--no-check-dest"], ["check", "--download", "--one-way", "--checkers=16"]] {
+            try run(command, files: files, from: directory, to: location.remote, staging: staging, check: check)
+        }
+    }
+}

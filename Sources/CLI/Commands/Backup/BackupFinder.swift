@@ -1,0 +1,168 @@
+import ArgumentParser
+import Client
+import FlotillaBackup
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
+import FlotillaTransfer
+import FoundationEssentials
+import Keyspace
+
+/// The optional location of `backup list`, `verify` and `restore`.
+struct BackupLocationArgument: ParsableArguments {
+    @Argument(help: "A backup or a target, as a path or an s3:// URL (default: the schedule's target).")
+    private var location: String?
+
+    var value: BackupLocation? {
+        get throws {
+            try location.map { text in
+                let isPath = !text.isEmpty && !text.contains("://")
+                return try BackupLocation(
+                    isPath ? URL(fileURLWithPath: ArgumentText.plain(text)).standardized.path : text, option: "LOCATION"
+                )
+            }
+        }
+    }
+
+    func validate() throws { _ = try value }
+}
+
+/// The backups at one location, as this machine and the hosts list them.
+struct BackupFinder {
+    struct Found {
+        var backup: StoredBackup
+        /// The address of a host that can read it; `nil` for this machine.
+        var host: String?
+    }
+
+    /// With a location, the commands also work without a cluster.
+    private static let optionalClusterTimeout: Duration = .seconds(2)
+
+    let location: BackupLocation
+    /// Oldest first within each cluster.
+    private(set) var found: [Found] = []
+    private(set) var registry: HostRegistry?
+    private let cluster: ClusterOptions
+
+    /// - Parameter onlyLocal: a host runs the command, and must not pass it on.
+    init(_ given: BackupLocation?, _ cluster: ClusterOptions, onlyLocal: Bool = false) async throws {
+        self.cluster = cluster
+        var (problems, isListed, listing) = ([String](), false, HostListing?.none)
+        if let given {
+            location = given
+            do {
+                found = try given.store(BackupStaging()).list().map { Found(backup: $0) }
+                isListed = true
+            } catch { problems.append("this machine: \(error)") }
+            if onlyLocal { return }
+            let controller = ControllerClient(
+                endpoints: cluster.addresses, deadline: Self.optionalClusterTimeout, security: cluster.security)
+            listing = try? await controller.hosts()
+        } else {
+            listing = try await cluster.makeController().managedHosts()
+            guard let target = listing?.registry.backup?.settings.target else {
+                throw ClientError(
+                    .failedPrecondition,
+                    "there is no backup schedule; give a location, or run `flotilla backup schedule`")
+            }
+            location = target
+        }
+        registry = listing?.registry
+        guard found.first?.backup.location != location else { return }
+        let responses = await listing?.ask(BackupTask(.list, at: location), cluster) ?? []
+        // Where a host has responded, this machine is not expected to have access.
+        if !responses.isEmpty { problems = [] }
+        for (host, response) in responses {
+            if let problem = response.problem { problems.append("\(host): \(problem)") }
+            isListed = isListed || response.backups != nil
+            for backup in response.backups ?? [] { add(Found(backup: backup, host: host)) }
+        }
+        guard isListed else {
+            throw BackupError(
+                "cannot list \(location): \(problems.first ?? "no host responds; they need release 0.4.0 or later")")
+        }
+        for problem in problems { note(TerminalText.line("warning: \(problem)")) }
+        found.sort { Self.order(of: $0.backup.location) < Self.order(of: $1.backup.location) }
+    }
+
+    static func order(of location: BackupLocation) -> (String, UInt64) {
+        ((try? location.parent())?.description ?? "", BackupLayout.number(of: location.name) ?? 0)
+    }
+
+    private mutating func add(_ new: Found) {
+        guard let index = found.firstIndex(where: { $0.backup.location == new.backup.location }) else {
+            return found.append(new)
+        }
+        if !found[index].backup.hasFiles { found[index] = new }
+    }
+
+    /// The schedule's backups at or below the location.
+    var scheduled: [(location: BackupLocation, run: BackupSchedule.Run)] {
+        (registry?.backup?.backups ?? []).compactMap { run in
+            guard let place = try? registry?.location(of: run), "\(place)/".hasPrefix("\(location)/") else {
+                return nil
+            }
+            return (place, run)
+        }
+    }
+
+    /// The named backup, or the newest of this cluster. It never falls back to an older one.
+    func newest() throws -> Found {
+        let own = found.filter { (try? $0.backup.location.parent())?.name == registry?.backupDirectoryName }
+        let locations = (own.isEmpty ? found : own).map(\.backup.location)
+        let chosen: BackupLocation?
+        do { chosen = try BackupLayout.choose(from: locations + scheduled.map(\.location)) } catch {
+            throw BackupError(error.message)
+        }
+        guard let chosen else { throw BackupError("there is no backup at \(location)") }
+        guard let newest = found.first(where: { $0.backup.location == chosen && $0.backup.hasFiles }) else {
+            let choices = BackupLayout.choices(among: found.filter(\.backup.hasFiles).map(\.backup.location))
+            throw BackupError(
+                "no running host finds the backup \(chosen)" + (choices.map { "; name one of these: \($0)" } ?? ""))
+        }
+        return newest
+    }
+
+    /// Runs a task on one host.
+    func run(_ action: BackupTask.Action, on host: String, at location: BackupLocation) async throws
+        -> BackupTask.Response
+    {
+        let response = try await BackupTask(action, at: location).send(to: host, by: cluster.makeStatusClient())
+        if let problem = response.problem { throw BackupError(TerminalText.line("\(host): \(problem)")) }
+        return response
+    }
+}
+
+extension ControllerClient {
+    func managedHosts() async throws(ClientError) -> HostListing {
+        if let listing = try await hosts() { return listing }
+        throw ClientError(
+            .failedPrecondition,
+            "scheduled backups need hosts that run `flotilla start`; use `flotilla backup create` for this cluster")
+    }
+}
+
+extension HostListing {
+    var runningHosts: [String] { overview.hosts.filter { $0.status != .down && $0.status != .dead }.map(\.address) }
+
+    /// Sends a task to every running host, and leaves out those that do not respond.
+    func ask(_ task: BackupTask, _ cluster: ClusterOptions) async -> [(host: String, response: BackupTask.Response)] {
+        let client = cluster.makeStatusClient()
+        let responses = await runningHosts.concurrentMap { host -> (String, BackupTask.Response)? in
+            do { return (host, try await task.send(to: host, by: client)) } catch let error as ClientError
+                where error.code != .unavailable
+            {
+                return (host, BackupTask.Response(problem: error.message))
+            } catch { return nil }
+        }
+        return responses.compactMap(\.self).sorted { $0.0 < $1.0 }
+    }
+}
+
+extension TerminalText {
+    /// For a message that quotes a host or a storage server.
+    static func line(_ text: String) -> String {
+        String(decoding: escape(Array(text.utf8), keepsLines: false), as: UTF8.self)
+    }
+}

@@ -1,0 +1,117 @@
+import ArgumentParser
+import FlotillaBackup
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaDataModel
+import FlotillaHost
+import FlotillaInspect
+import FlotillaPlacement
+import FlotillaRestoreCommands
+import FoundationEssentials
+
+struct BackupRestoreCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "restore", abstract: "Bring keys from a backup back into the running cluster.",
+        discussion: """
+            The default is the newest backup. It deletes no key, and overwrites none without --existing overwrite. An \
+            interrupted restore can be repeated. To restore a lost cluster, use `flotilla init --from`.
+
+            Examples:
+              flotilla backup restore --redis-db 0 --dry-run
+              flotilla backup restore --only-prefix users/ --prefix old/
+            """)
+
+    private struct Output: Encodable {
+        let location: BackupLocation
+        let dryRun: Bool
+        /// The selected keys of the backup. The next four fields add up to it.
+        let keys: UInt64
+        let restored: UInt64
+        let kept: UInt64
+        let expired: UInt64
+        /// Known only in a dry run. Otherwise they count as restored.
+        let overwritten: UInt64?
+    }
+
+    @OptionGroup var place: BackupLocationArgument
+    @Option(help: "Restore only this database of the standalone Redis mode.") var redisDb: Int?
+    @Option(help: "Restore only keys with this prefix (\\xNN escapes a byte).") var onlyPrefix: String?
+    @Option(help: "Prefix to add to every key. A Redis key stays in its database.") var prefix: String?
+    @Option(help: "How to treat existing keys: keep or overwrite.") var existing: ExistingKeys = .keep
+    @Flag(help: "Print what would be restored, and write nothing.") var dryRun: Bool = false
+    @Option(help: "Rate limit in keys per second, 0.1 to 1000000000.") var rate: Double?
+    @Flag(help: .private) var onHost: Bool = false
+    @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws {
+        if let redisDb { try require("--redis-db", redisDb, in: 0...RedisDatabase.standalone.count - 1) }
+        if let rate { try require("--rate", rate, in: 0.1...1e9, "keys per second") }
+        // An empty shell variable must not select every key.
+        if onlyPrefix == "" || prefix == "" { throw ValidationError("--only-prefix and --prefix cannot be empty.") }
+    }
+
+    private var selection: BackupTask.KeyRestore {
+        var selection = BackupTask.KeyRestore()
+        let database = redisDb.map { RedisDatabase.standalone[$0] } ?? .keyspace
+        selection.onlyPrefix = database.storedKey(BytesText.parse(ArgumentText.bytes(of: onlyPrefix ?? "")))
+        selection.prefix = BytesText.parse(ArgumentText.bytes(of: prefix ?? ""))
+        (selection.overwrites, selection.isDryRun, selection.rate) = (existing == .overwrite, dryRun, rate)
+        return selection
+    }
+
+    func run() async throws {
+        let finder = try await BackupFinder(place.value, cluster, onlyLocal: onHost)
+        let found = try finder.newest()
+        let location = found.backup.location
+        if onHost { return try await writeJSON(restore(location)) }
+        note(
+            "\(dryRun ? "reading" : "restoring") \(location)"
+                + (found.backup.startedAtMs.map { ", taken at \(timeText($0))" } ?? ""))
+        if found.backup.receipt.consistent == false {
+            note("warning: the backup is inconsistent: \(ArchiveManifest.inconsistencyWarning)")
+        }
+        do {
+            if let host = found.host {
+                let json = try await finder.run(.restore(selection), on: host, at: location).restored ?? ""
+                try write(JSONDecoder().decode(IntoSummary.self, from: Data(json.utf8)), of: location)
+            } else {
+                try await write(restore(location), of: location)
+            }
+        } catch let error as BackupError where error.description.contains(IntoRun.noKeysText) {
+            let isStandalone = redisDb == nil && finder.registry?.settings.redisMode == .standalone
+            throw BackupError(
+                "\(error); \(isStandalone ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
+                    + "`flotilla backup list`")
+        }
+    }
+
+    private func restore(_ location: BackupLocation) async throws -> IntoSummary {
+        let (archive, selection) = (try LocalArchive(location.description), selection)
+        defer { withExtendedLifetime(archive) {} }
+        var request = IntoRequest(
+            archive: archive.path, prefix: selection.prefix, onlyPrefix: selection.onlyPrefix, rate: rate,
+            progressPath: nil)
+        (request.existing, request.keepsDatabases, request.isDryRun) = (existing, true, dryRun)
+        let destination = LiveCluster(endpoints: cluster.addresses, security: cluster.security)
+        do { return try await IntoRun(request: request, destination: destination).run() } catch {
+            guard error.exitCode != Exit.failed.rawValue else { throw BackupError(archive.describe(error.sentence)) }
+            note("flotilla: \(archive.describe(error.sentence))")
+            throw ExitCode(error.exitCode)
+        }
+    }
+
+    private func write(_ summary: IntoSummary, of location: BackupLocation) throws {
+        let overwrites = dryRun && existing == .overwrite
+        let output = Output(
+            location: location, dryRun: dryRun, keys: summary.keys,
+            restored: summary.keys - summary.kept - summary.expired, kept: overwrites ? 0 : summary.kept,
+            expired: summary.expired, overwritten: overwrites ? summary.kept : nil)
+        if summary.keys == 0 { note("the backup has no keys; `flotilla backup list` shows earlier backups") }
+        if cluster.format == .json { return try confirmJSON(output) }
+        var text = "\(dryRun ? "would restore" : "restored") \(output.restored) of \(output.keys) keys"
+        if let count = output.overwritten { text += ", and overwrite \(count)" }
+        if output.kept > 0 { text += "; \(output.kept) exist and keep their values (see --existing)" }
+        if output.expired > 0 { text += "; \(output.expired) have expired" }
+        try StandardOutput.confirm(text)
+    }
+}

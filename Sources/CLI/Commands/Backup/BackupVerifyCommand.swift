@@ -1,0 +1,56 @@
+import ArgumentParser
+import Client
+import FlotillaBackup
+import FlotillaClientCommands
+import FlotillaCommandSupport
+import FlotillaHost
+import FlotillaPlacement
+
+struct BackupVerifyCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "verify", abstract: "Read a backup back, and check every file. The default is the newest.",
+        discussion: """
+            Exit code 2 if the backup is damaged. The schedule records the result, and keeps another backup in place \
+            of a damaged one.
+
+            Example:
+              flotilla backup verify
+            """)
+
+    private struct Output: Encodable {
+        let location: BackupLocation
+        let bytes: UInt64
+        let consistent: Bool?
+        let damage: String?
+    }
+
+    @OptionGroup var place: BackupLocationArgument
+    @OptionGroup var cluster: ClusterOptions
+
+    func run() async throws {
+        let finder = try await BackupFinder(place.value, cluster)
+        let found = try finder.newest()
+        let location = found.backup.location
+        let result =
+            if let host = found.host { try await finder.run(.verify, on: host, at: location).verdict } else {
+                try location.store(BackupStaging()).verify()
+            }
+        guard let verdict = result else { throw BackupError("the host has sent no result") }
+        if let run = finder.scheduled.first(where: { $0.location == location })?.run, run.damage != verdict.damage {
+            do {
+                try await cluster.makeController().change(
+                    .backup(.readBack(number: run.number, id: nil, damage: verdict.damage)))
+            } catch { note("warning: the schedule has not recorded the result: \(error.message)") }
+        }
+        if cluster.format == .json {
+            try writeJSON(
+                Output(location: location, bytes: verdict.bytes, consistent: verdict.consistent, damage: verdict.damage)
+            )
+        } else {
+            let good = "good; \(humanBytes(verdict.bytes)) read" + (verdict.consistent == false ? "; inconsistent" : "")
+            try StandardOutput.writeLine(
+                TerminalText.line("\(location): \(verdict.damage.map { "damaged: \($0)" } ?? good)"))
+        }
+        if verdict.damage != nil { throw Exit.notFound }
+    }
+}

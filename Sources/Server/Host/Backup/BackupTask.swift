@@ -1,0 +1,116 @@
+package import Client
+package import FlotillaBackup
+internal import FlotillaInspect
+package import FlotillaPlacement
+internal import FlotillaServer
+internal import Keyspace
+internal import Synchronization
+
+/// The request of Hosts/RunBackupTask. A host has the mounts and S3 keys that an operator's machine may lack.
+package struct BackupTask: Codable, Sendable {
+    package enum Action: Codable, Sendable {
+        case probe
+        /// One backup below a target that is not the schedule's.
+        case create
+        case list
+        case verify
+        case restore(KeyRestore)
+    }
+
+    package struct KeyRestore: Codable, Sendable {
+        package var onlyPrefix: [UInt8] = []
+        package var prefix: [UInt8] = []
+        package var overwrites: Bool = false
+        package var isDryRun: Bool = false
+        package var rate: Double?
+
+        package init() {}
+
+        fileprivate var arguments: [String] {
+            var words = ["--on-host", "--existing=\(overwrites ? "overwrite" : "keep")"]
+            if !onlyPrefix.isEmpty { words.append("--only-prefix=\(BytesText.escaped(onlyPrefix))") }
+            if !prefix.isEmpty { words.append("--prefix=\(BytesText.escaped(prefix))") }
+            if let rate { words.append("--rate=\(rate)") }
+            return words + (isDryRun ? ["--dry-run"] : [])
+        }
+    }
+
+    /// It has the field of the action, or a problem.
+    package struct Response: Codable, Sendable {
+        package var marker: String?
+        package var backups: [StoredBackup]?
+        package var verdict: BackupVerdict?
+        /// The JSON output of the restore.
+        package var restored: String?
+        package var problem: String?
+
+        package init(
+            marker: String? = nil, backups: [StoredBackup]? = nil, verdict: BackupVerdict? = nil,
+            restored: String? = nil, problem: String? = nil
+        ) {
+            (self.marker, self.backups, self.verdict) = (marker, backups, verdict)
+            (self.restored, self.problem) = (restored, problem)
+        }
+    }
+
+    static let rpc: HostsRPC<BackupTask, Response> = HostsRPC("RunBackupTask")
+    private static let runningMax: Int = 8
+    private static let running: Atomic<Int> = Atomic(0)
+
+    private let action: Action
+    private let location: BackupLocation
+
+    package init(_ action: Action, at location: BackupLocation) { (self.action, self.location) = (action, location) }
+
+    /// Throws `unavailable` if the host is down, or runs an earlier release.
+    package func send(to address: String, by client: StatusClient) async throws -> Response {
+        try await client.whileResponding(address) {
+            try await client.send(Self.rpc, self, to: address, timeout: BackupWorker.timeLimit)
+        }
+    }
+
+    func execute(on agent: HostAgent) async throws -> Response {
+        guard let registry = await agent.registry, !registry.clusterID.isEmpty else {
+            throw KvError(.unavailable, "\(agent.options.address) has not joined a cluster yet")
+        }
+        let count = Self.running.add(1, ordering: .relaxed).newValue
+        defer { Self.running.subtract(1, ordering: .relaxed) }
+        guard count <= Self.runningMax else {
+            return Response(problem: "it runs \(Self.runningMax) backup commands already; retry when one has ended")
+        }
+        do { return try await execute(in: registry, host: agent.id, agent.options) } catch {
+            return Response(problem: "\(error)")
+        }
+    }
+
+    private func execute(in registry: HostRegistry, host: HostID, _ options: HostOptions) async throws -> Response {
+        func run<Value: Decodable>(
+            _ operation: BackupJob.Operation, at location: BackupLocation, in target: BackupTarget?
+        ) async throws -> Value {
+            try await BackupJob(
+                operation: operation, location: location, dataDirectory: options.gateway.directory, target: target
+            ).run(returning: Value.self)
+        }
+        // The files below the mount point of the schedule's target must not pass for its backups.
+        let scheduled = registry.backup.map(\.settings.target).flatMap {
+            "\(location)/".hasPrefix("\($0)/") ? registry.backupTarget($0, on: host) : nil
+        }
+        let target = registry.backupTarget(location, on: host)
+        switch action {
+        case .probe: return Response(marker: (try await run(.probe, at: location, in: target) as TargetListing).marker)
+        case .list: return Response(backups: try await run(.list(readsReceipts: true), at: location, in: scheduled))
+        case .verify: return Response(verdict: try await run(.verify, at: location, in: scheduled))
+        case .restore(let restore):
+            let arguments = restore.arguments + options.clientArguments("--endpoints", in: registry)
+            return Response(restored: try await run(.restoreKeys(arguments: arguments), at: location, in: scheduled))
+        case .create:
+            let now = BackupSchedule.now
+            let backup = try target.clusterDirectory.appending(
+                BackupLayout.name(startedAt: now, number: registry.revision))
+            let operation = BackupJob.Operation.create(
+                clientArguments: options.clientArguments("--controllers", in: registry))
+            let receipt: BackupReceipt = try await run(operation, at: backup, in: target)
+            return Response(backups: [StoredBackup(location: backup, startedAtMs: now, receipt: receipt)])
+        }
+    }
+}
