@@ -308,7 +308,7 @@ var targets: [Target] = [
         name: "FlotillaInspectCommands",
         dependencies: [
             "FlotillaBackup", "FlotillaDataModel",
-            "FlotillaSharding", "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
+            "FlotillaCommandSupport", "FlotillaInspect", "Keyspace", "Engines", argumentParser,
         ],
         path: "Sources/CLI/Inspect", swiftSettings: settings),
     // Small nodes on every engine, for tests and drills.
