@@ -44,7 +44,7 @@ extension BackupStore {
 
     /// The location itself if it is a backup, or else the verified backups of a target or of one cluster in it.
     ///
-    /// - Parameter readsReceipts: takes one more request for each backup.
+    /// - Parameter readsReceipts: also reads each seal. In S3, this takes requests for each backup.
     package func list(readsReceipts: Bool = true) throws -> [StoredBackup] {
         let top = try names(in: "")
         if top.contains(Archive.manifestName) {
@@ -62,11 +62,15 @@ extension BackupStore {
         let found = folders.flatMap { prefix, names in
             let present = Set(names)
             return BackupLayout.verified(among: names).suffix(Self.backupsListedMax).map {
-                (path: prefix + $0, hasFiles: present.contains($0) && holdsBackup(prefix + $0))
+                (path: prefix + $0, isPresent: present.contains($0))
             }
         }
-        if readsReceipts { try fetch(found.map { $0.path + BackupLayout.markerSuffix }) }
-        return try found.map { path, hasFiles in
+        if readsReceipts {
+            try fetch(found.flatMap { [$0.path + BackupLayout.markerSuffix, "\($0.path)/\(Archive.sealName)"] })
+        }
+        let hasSeals = readsReceipts || location.bucketPath == nil
+        return try found.map { path, isPresent in
+            let hasFiles = isPresent && (!hasSeals || fileExists("\(localPath)/\(path)/\(Archive.sealName)"))
             var backup = StoredBackup(location: try location.appending(path))
             (backup.startedAtMs, backup.hasFiles) = (BackupLayout.time(inName: backup.location.name), hasFiles)
             if readsReceipts,
@@ -133,9 +137,10 @@ extension EngineError {
 }
 
 extension BackupLayout {
-    package static func name(startedAt: UInt64, number: UInt64) -> String {
+    /// - Parameter tag: distinguishes backups outside a schedule, whose numbers can be equal.
+    package static func name(startedAt: UInt64, tag: String? = nil, number: UInt64) -> String {
         let time = Date(timeIntervalSince1970: Double(startedAt / 1_000)).formatted(.iso8601)
-        return "\(time.filter { !"-:".contains($0) })-\(number)"
+        return "\(time.filter { !"-:".contains($0) })-\(tag.map { "\($0)-" } ?? "")\(number)"
     }
 
     fileprivate static func time(inName name: String) -> UInt64? {

@@ -12,8 +12,6 @@ package protocol BackupStore {
 
     /// The entries of a folder; none if it does not exist.
     func names(in folder: String) throws -> [String]
-    /// Whether an entry that `names` has returned still holds a backup, as far as that is cheap to tell.
-    func holdsBackup(_ folder: String) -> Bool
     /// Makes those of the files that exist readable below `localPath`.
     func fetch(_ files: [String]) throws
     /// Frees the space that `fetch` has taken.
@@ -63,10 +61,6 @@ private struct DirectoryStore: BackupStore {
         return []
     }
 
-    func holdsBackup(_ folder: String) -> Bool {
-        [Archive.manifestName, Archive.sealName].allSatisfy { fileExists("\(localPath)/\(folder)/\($0)") }
-    }
-
     func fetch(_ files: [String]) {}
     func release(_ files: [String]) {}
 
@@ -100,12 +94,11 @@ private struct S3Store: BackupStore {
         try rclone.run(["lsf", "--dir-slash=false", "\(location.remote)/\(folder)"], check: heartbeat)
     }
 
-    func holdsBackup(_ folder: String) -> Bool { true }
-
     func fetch(_ files: [String]) throws {
+        let isLarge = files.contains { $0.hasSuffix(".chunk") }
         try rclone.run(["copy"], files: files, from: location.remote, to: localPath, staging: staging) {
             heartbeat()
-            try staging.checkSpace(for: localPath)
+            if isLarge { try staging.checkSpace(for: localPath) }
         }
     }
 

@@ -31,6 +31,8 @@ package struct BackupTarget: Codable, Sendable {
     package func check(_ staging: BackupStaging) throws -> String? {
         guard location.bucketPath == nil else { return nil }
         _ = try location.store(staging)
+        // The operator may have opened the directory to a group since the marker was created.
+        GroupAccess(of: location.description)?.grant(markerPath)
         let marker = try readMarker()
         switch expectation {
         case .nothing: return try marker ?? createMarker()

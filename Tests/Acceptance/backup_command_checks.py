@@ -199,6 +199,7 @@ def backup_target_is_shared_by_a_group_and_never_private(engine):
         words = ["backup", "schedule", "--every", "1h", "--keep", "1", "--to"]
         require_failure(cluster, [*words, "/var/tmp/backups"], 1, "PrivateTmp")
         target.mkdir(mode=0o755)
+        os.chown(target, 61_001, 0)
         require_failure(cluster, [*words, str(target)], 1, "mode 2770")
         os.chown(target, 0, 61_000)
         os.chmod(target, 0o770)

@@ -76,6 +76,8 @@ def scheduled_backups_fail_over_expire_and_restore_onto_one_host(engine):
         require(new.contents() == KEYS, "the restored keys differ")
         overview, schedule = new.overview(), new.json("backup", "schedule")
         require(len(overview["hosts"]) == 1 and overview["settings"]["redisMode"] == "proxy", overview)
+        code, _, error = new.cli("backup", "restore")
+        require(code == 1 and "this cluster has no backup" in error, error)
         require(schedule["paused"] and schedule["schedule"]["keep"] == 2 and not schedule["backups"], schedule)
 
 

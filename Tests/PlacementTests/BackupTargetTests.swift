@@ -73,6 +73,15 @@ struct BackupRetentionTests {
         #expect(registry.listed == Array(runs[2...]))
     }
 
+    @Test func retentionThatWasLoweredBeforeVersion5IsAppliedByRepeatingIt() throws {
+        var registry = try HostRegistry.withBackups()
+        let runs = try (0..<3).map { _ in try registry.backUp() }
+        try registry.retain(1)
+        #expect(try registry.backup?.reduceToVersion4() == true && registry.readBack() == [])
+        try registry.retain(1)
+        #expect(try registry.readBack() == [runs[2]] && registry.listed == [runs[2]])
+    }
+
     @Test func newBackupDoesNotSkipTheReadBack() throws {
         var registry = try HostRegistry.withBackups(keep: 9)
         var runs = try (0..<3).map { _ in try registry.backUp() }
@@ -106,11 +115,12 @@ struct BackupTargetTests {
         #expect(registry.problemKinds == [])
     }
 
-    @Test(arguments: ["removed", "wiped", "dead"], [false, true])
+    @Test(arguments: ["removed", "wiped", "dead", "unmounted"], [false, true])
     func otherHostsLookForTheBackupsOfALostHost(loss: String, isShared: Bool) throws {
         var registry = try HostRegistry.withBackups()
         let run = try registry.backUp()
         if loss == "removed" { try registry.apply(.remove(host: "a")) }
+        if loss == "unmounted" { try registry.survey(on: "a", finds: nil) }
         if loss == "wiped" { registry.hosts.append(ManagedHost(id: "d", address: "a:5000", zone: "")) }
         for (host, finds) in [("b", false), ("c", isShared), ("b", false)] {
             try registry.survey(on: host, finds: finds ? [run] : [], dead: loss == "dead" ? ["a"] : [])

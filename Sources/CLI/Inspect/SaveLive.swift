@@ -47,9 +47,9 @@ public final class SaveLive: Sendable {
         if let map = pull.map { state.withLock { $0.map = map } }
     }
 
-    /// Removes the shard groups, so that they can be added again.
-    public func discardGroups() async throws {
-        for gid in map?.groups.keys.sorted() ?? [] { try await pull.discard(role: "group", gid: gid) }
+    /// Removes a group, so that it can be added again.
+    public func discard(_ gid: GroupID) async throws {
+        try await pull.discard(role: gid == .controller ? "controller" : "group", gid: gid)
     }
 
     private func show(_ progress: PullProgress, of gid: GroupID) {

@@ -31,7 +31,8 @@ package struct GroupAccess: Sendable {
         guard lstat(path, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IFMT != S_IFLNK,
             status.st_gid == group || lchown(path, .max, group) == 0
         else { return }
-        chmod(path, status.st_mode & S_IFMT == S_IFDIR ? 0o2770 : 0o640)
+        let mode: mode_t = status.st_mode & S_IFMT == S_IFDIR ? 0o2770 : 0o640
+        if status.st_mode & ~S_IFMT != mode { chmod(path, mode) }
     }
 
     func grantTree(_ path: String) {

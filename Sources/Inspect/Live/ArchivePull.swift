@@ -68,13 +68,13 @@ public struct ArchivePull: Sendable {
         (self.surroundings, self.rate) = (surroundings, SharedRate(rate))
     }
 
-    /// Adds one group. After an error, the group may be added again. After a cancellation, call `discard` first.
+    /// Adds one group. After an error, it may be added again. An upload needs `discard` first.
     public mutating func add(_ export: some GroupExport) async throws {
         guard !writer.manifest.groups.contains(where: { $0.role == export.role && $0.gid == export.gid }) else {
             throw EngineError.mismatch("\(export.role) \(export.gid) is in \(writer.destination) already")
         }
         do { try await bring(export) } catch {
-            if !Task.isCancelled { try await discard(role: export.role, gid: export.gid) }
+            if upload == nil { writer.discardGroup(role: export.role, gid: export.gid) }
             throw error
         }
     }

@@ -44,10 +44,11 @@ struct BackupFinder {
     private(set) var found: [Found] = []
     private(set) var registry: HostRegistry?
     private let cluster: ClusterOptions
+    private let isDefault: Bool
 
     /// - Parameter onlyLocal: a host runs the command, and must not pass it on.
     init(_ given: BackupLocation?, _ cluster: ClusterOptions, onlyLocal: Bool = false) async throws {
-        self.cluster = cluster
+        (self.cluster, isDefault) = (cluster, given == nil)
         var (problems, isListed, listing) = ([String](), false, HostListing?.none)
         if let given {
             location = given
@@ -110,7 +111,13 @@ struct BackupFinder {
     /// The named backup, or the newest of this cluster. It never falls back to an older one.
     func newest() throws -> Found {
         let own = found.filter { (try? $0.backup.location.parent())?.name == registry?.backupDirectoryName }
-        let locations = (own.isEmpty ? found : own).map(\.backup.location)
+        if isDefault, own.isEmpty, scheduled.isEmpty,
+            let others = BackupLayout.choices(among: found.map(\.backup.location))
+        {
+            throw BackupError(
+                "this cluster has no backup at \(location); to use another cluster's, name one of these: \(others)")
+        }
+        let locations = (own.isEmpty && scheduled.isEmpty ? found : own).map(\.backup.location)
         let chosen: BackupLocation?
         do { chosen = try BackupLayout.choose(from: locations + scheduled.map(\.location)) } catch {
             throw BackupError(error.message)

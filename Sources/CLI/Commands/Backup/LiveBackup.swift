@@ -131,7 +131,7 @@ struct LiveBackup: Sendable {
                 try Task.checkCancellation()
                 reason = "\(lost.cause)"
                 note("\(lost.cause); restarting the export of all groups")
-                try await save.discardGroups()
+                for gid in groups.keys { try await save.discard(gid) }
             }
         }
         return reason
@@ -151,6 +151,7 @@ struct LiveBackup: Sendable {
                 guard attempt < Self.attemptsMax, !Task.isCancelled else { throw lost.cause }
                 note(
                     "\(lost.cause); restarting the export of \(gid == .controller ? "the controller" : "group \(gid)")")
+                try await save.discard(gid)
             }
         }
     }

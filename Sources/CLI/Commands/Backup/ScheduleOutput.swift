@@ -38,9 +38,11 @@ struct ScheduleOutput: Encodable {
             let status: BackupRow.Status =
                 run.isMissing == true
                 ? .missing : run.damage != nil ? .damaged : run.inconsistency != nil ? .inconsistent : .ok
+            let isUnchecked = status == .ok && state?.checks == nil
             return Entry(
                 location: try registry.location(of: run), host: registry[host: run.host]?.address ?? run.host,
-                startedAtMs: run.startedAt, bytes: run.bytes, status: run.bytes == nil ? "running" : status.rawValue)
+                startedAtMs: run.startedAt, bytes: run.bytes,
+                status: run.bytes == nil ? "running" : isUnchecked ? "unchecked" : status.rawValue)
         }
         schedule = state?.settings
         paused = state?.isPaused ?? false

@@ -1,3 +1,4 @@
+internal import Client
 internal import FlotillaBackup
 internal import FlotillaInspect
 package import FlotillaPlacement
@@ -161,11 +162,22 @@ actor BackupRunner {
         let known = await self.registry()
         var expected = known
         try? expected?.apply(.backup(.surveyed(survey)))
-        guard expected != known, let changed = await send(.surveyed(survey))?.backup else { return }
+        guard expected != known, await acceptsSurveys(registry), let changed = await send(.surveyed(survey))?.backup
+        else { return }
         for run in changed.backups
         where run.isMissing == true && schedule.usable.contains(where: { $0.number == run.number }) {
             if let location = try? registry.location(of: run) { log.warning("the backup \(location) is missing") }
         }
+    }
+
+    private func acceptsSurveys(_ registry: HostRegistry) async -> Bool {
+        guard registry.backup?.checks == nil else { return true }
+        for address in registry.controllers {
+            if let versions = try? await agent.peers.node(address).versions {
+                return versions.active.supports(.backupChecks)
+            }
+        }
+        return false
     }
 
     private func delete(_ run: BackupSchedule.Run, in registry: HostRegistry) async {

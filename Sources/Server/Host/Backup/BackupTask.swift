@@ -84,7 +84,7 @@ package struct BackupTask: Codable, Sendable {
     }
 
     private func execute(in registry: HostRegistry, host: HostID, _ options: HostOptions) async throws -> Response {
-        func run<Value: Decodable>(
+        @Sendable func run<Value: Decodable & Sendable>(
             _ operation: BackupJob.Operation, at location: BackupLocation, in target: BackupTarget?
         ) async throws -> Value {
             try await BackupJob(
@@ -106,11 +106,17 @@ package struct BackupTask: Codable, Sendable {
         case .create:
             let now = BackupSchedule.now
             let backup = try target.clusterDirectory.appending(
-                BackupLayout.name(startedAt: now, number: registry.revision))
+                BackupLayout.name(startedAt: now, tag: String(randomID().prefix(8)), number: registry.revision))
             let operation = BackupJob.Operation.create(
                 clientArguments: options.clientArguments("--controllers", in: registry))
-            let receipt: BackupReceipt = try await run(operation, at: backup, in: target)
-            return Response(backups: [StoredBackup(location: backup, startedAtMs: now, receipt: receipt)])
+            do {
+                let receipt: BackupReceipt = try await run(operation, at: backup, in: target)
+                return Response(backups: [StoredBackup(location: backup, startedAtMs: now, receipt: receipt)])
+            } catch {
+                // No schedule knows these files. The task also runs after the caller has gone.
+                _ = await Task { try await run(.delete, at: backup, in: target) as Bool }.result
+                throw error
+            }
         }
     }
 }

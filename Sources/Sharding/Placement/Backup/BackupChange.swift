@@ -114,7 +114,8 @@ extension BackupSchedule {
     /// A lower retention must not wait for a new backup, which a full target cannot take.
     fileprivate mutating func change(to new: Settings, readBackID id: UInt64) {
         isPaused = false
-        guard exchange(&settings, with: new) != new else { return }
+        // Equal settings may date from before cluster version 5, or be a retry.
+        guard exchange(&settings, with: new) != new || kept.allSatisfy({ $0.readBackID == nil }) else { return }
         let id = expiring.isEmpty ? nil : id
         for index in backups.indices { backups[index].readBackID = id }
     }

@@ -64,7 +64,8 @@ extension HostRegistry {
         return hosts.last { $0.address == host.address }?.id != id
     }
 
-    /// Only a backup's own host declares it missing, because others may not share the path or may see it late.
+    /// While a backup's own host can read the target, only that host declares it missing. Others may not share the path,
+    /// or may see it late.
     mutating func record(_ survey: TargetSurvey) {
         var check = survey.check
         guard var schedule = backup, schedule.settings.target == survey.target, schedule.createdAt == survey.createdAt,
@@ -76,8 +77,9 @@ extension HostRegistry {
         checks.replaceFirst(with: check) { $0.host == check.host }
         schedule.checks = checks
         let (found, absent) = (Set(survey.found), Set(survey.absent))
+        let unable = Set(survey.deadHosts + checks.filter { $0.problem != nil }.map(\.host))
         for (index, run) in schedule.backups.enumerated()
-        where run.host == check.host || isReplaced(run.host) || survey.deadHosts.contains(run.host) {
+        where run.host == check.host || isReplaced(run.host) || unable.contains(run.host) {
             if found.contains(run.number) {
                 schedule.backups[index].host = check.host
                 schedule.backups[index].isMissing = nil
