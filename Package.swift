@@ -302,7 +302,9 @@ var targets: [Target] = [
     // `flotilla snapshot`: the commands on them, each of which reads in a child process.
     .target(
         name: "FlotillaBackup",
-        dependencies: ["Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "Keyspace"],
+        dependencies: [
+            "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "Keyspace", argumentParser,
+        ],
         path: "Sources/Backup", swiftSettings: unoptimized),
     .target(
         name: "FlotillaInspectCommands",

@@ -1,10 +1,13 @@
+internal import ArgumentParser
 internal import Engines
 internal import FlotillaCommandSupport
 internal import FlotillaInspect
 internal import FlotillaPlacement
+internal import FoundationEssentials
 internal import Keyspace
 
-/// A path to read from. An archive in S3 is downloaded, and deleted with this object.
+/// A path to read from. A schedule's target stands for its newest backup. An archive in S3 is downloaded, and deleted
+/// with this object.
 package final class LocalArchive {
     package let path: String
     /// The URL of a download.
@@ -13,14 +16,20 @@ package final class LocalArchive {
 
     /// - Parameter heartbeat: is called often during a download.
     package init(_ text: String, heartbeat: @escaping () -> Void = {}) throws(BackupError) {
-        guard Self.isRemote(text) else {
-            (path, origin, store) = (text, nil, nil)
-            return
-        }
         let store: any BackupStore
-        do { store = try BackupLocation(text).store(BackupStaging(), heartbeat: heartbeat) } catch {
-            throw BackupError((error as? KvError)?.message ?? "\(error)")
-        }
+        do {
+            guard Self.isRemote(text) else {
+                let isTarget = directoryEntries(text)?.contains {
+                    $0.hasPrefix(BackupLayout.clusterPrefix) || $0.hasSuffix(BackupLayout.markerSuffix)
+                }
+                let location =
+                    isTarget == true ? try? BackupLocation(URL(fileURLWithPath: text).standardized.path) : nil
+                (path, origin, self.store) = (try location.flatMap(Self.newest)?.description ?? text, nil, nil)
+                return
+            }
+            let location = try BackupLocation(text)
+            store = try (Self.newest(at: location) ?? location).store(BackupStaging(), heartbeat: heartbeat)
+        } catch { throw BackupError((error as? KvError)?.message ?? "\(error)") }
         do { _ = try store.openArchive(groups: nil) } catch {
             // The reader reports damage itself.
             guard (error as? EngineError)?.archiveDamage != nil else { throw BackupError(store.describe("\(error)")) }
@@ -28,11 +37,17 @@ package final class LocalArchive {
         (path, origin, self.store) = (store.localPath, store.location.description, store)
     }
 
+    private static func newest(at location: BackupLocation) throws -> BackupLocation? {
+        try BackupLayout.choose(from: location.store(BackupStaging()).list(readsReceipts: false).map(\.location))
+    }
+
     package static func isRemote(_ text: String) -> Bool { text.hasPrefix(BackupLocation.scheme) }
 
     /// The `transform` of an argument that is a path or an S3 URL.
     @Sendable package static func argument(_ text: String) throws -> String {
-        try isRemote(text) ? ArgumentText.plain(text) : ArgumentText.path(text)
+        if isRemote(text) { return try ArgumentText.plain(text) }
+        guard !text.lowercased().hasPrefix("s3:") else { throw ValidationError("an S3 URL begins with s3://") }
+        return try ArgumentText.path(text)
     }
 
     /// Names the URL in place of the downloaded copy.

@@ -67,6 +67,9 @@ struct Rclone: Sendable {
     @discardableResult
     func run(_ arguments: [String], check: () throws -> Void = {}) throws(BackupError) -> [String] {
         do { return try tool.run(Self.flags + arguments, check: check) } catch {
+            guard !"\(error)".hasSuffix("directory not found") else {
+                throw BackupError("S3: the bucket does not exist; create it, or correct its name")
+            }
             // A server may quote a key, and the controller stores this message.
             throw BackupError(secrets.reduce("S3: \(error)") { $0.replacing($1, with: "[redacted]") })
         }

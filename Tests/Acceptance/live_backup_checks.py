@@ -387,7 +387,7 @@ def a_copy_needs_space_only_at_its_destination(engine):
     with Cluster(engine, groups=(100,), replicas=1, controllers=1, shards=1) as cluster:
         node = cluster.group(100)[0]
         small = os.path.join(cluster.path, "small")
-        for path, size in ((node.directory, "250m"), (small, "2m")):
+        for path, size in ((node.directory, "250m"), (small, "1m")):
             os.mkdir(path)
             subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", path], check=True)
         try:

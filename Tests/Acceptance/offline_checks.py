@@ -32,7 +32,8 @@ def offline_paths_refuse_urls(engine):
                   "group recover --db")
         cases = [(command, "gs://b/x", "URL") for command in outputs + others]
         cases += [(command, "-", "standard output") for command in outputs]
-        cases += [(outputs[0], "s3://b/x", "local --out"), (outputs[1], "s3://b/x", "URL")]
+        cases += [(outputs[0], "s3://b/x", "local --out"), (outputs[0], "s3:/b/x", "begins with s3://"),
+                  (outputs[1], "s3://b/x", "URL")]
         for command, path, cause in cases:
             done = subprocess.run(
                 [PROGRAM, *command.split(), path], cwd=cluster.path, capture_output=True, text=True, timeout=60)

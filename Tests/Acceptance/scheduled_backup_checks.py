@@ -98,6 +98,21 @@ def use_without_keys(cluster, location):
     require(run("restore", location, "--user", "monitor")[0] != 0, "a user without a role may restore")
 
 
+def interrupt_restore(cluster):
+    """A restore on a host ends with its command."""
+    def workers():
+        command = ["ps", "-ww", "-o", "args=", "--ppid", str(cluster.host.pid)]
+        return b"restoreKeys" in subprocess.run(command, capture_output=True, check=False).stdout
+
+    with subprocess.Popen([PROGRAM, "backup", "restore", "--rate", "0.5"], stderr=subprocess.DEVNULL,
+                          env=cluster.environment()) as restore:
+        try:
+            wait_for("the worker", workers)
+        finally:
+            restore.kill()
+    wait_for("the worker to end", lambda: not workers(), 30)
+
+
 @check(["rocksdb"])
 def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
     with (
@@ -119,9 +134,10 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
         objects = [part.partition("<")[0] for part in s3_request(bucket.origin, "GET", "/backups").split("<Key>")[1:]]
         require(objects and all(Path(location).name in key for key in objects), objects)
         use_without_keys(old, location)
+        interrupt_restore(old)
         old.hosts[0].crash()
         for command in (["backup", "list"], ["backup", "verify"], ["snapshot", "verify"], ["snapshot", "inspect"]):
-            output = old.run(*command, location, env=s3_environment(port) | {"TMPDIR": old.path}).decode()
+            output = old.run(*command, "s3://backups/a b", env=s3_environment(port) | {"TMPDIR": old.path}).decode()
             require(location in output and "staging" not in output, output)
         for path in Path(old.path).rglob("*"):
             require("flotilla-staging" not in path.name, f"{path} was left")
@@ -207,6 +223,7 @@ def restore_names_a_host_that_has_stopped(engine):
             try:
                 [host] = wait_for("the restore", lambda: [
                     host for host in cluster.hosts if "restoring replica group-100-0" in host.log_text()])
+                wait_for("the controller", lambda: cluster.overview()["activities"])
                 host.crash()
                 error = init.communicate(timeout=90)[1].splitlines()[-1]
             finally:

@@ -8,6 +8,10 @@ import Keyspace
 import Synchronization
 import Testing
 
+extension IntoRequest {
+    fileprivate var progressFile: String { progressPath ?? "" }
+}
+
 /// A cluster in memory that fails when it is told to.
 private final class StandIn: KeyDestination {
     private struct State {
@@ -96,7 +100,7 @@ private final class StandIn: KeyDestination {
             expected[bytes("key1")] = bytes("mine")
             #expect(cluster.values == expected)
             #expect(summary.keys == 60 && summary.kept == 0 && !summary.wasResumed)
-            #expect(!FileManager.default.fileExists(atPath: request.progressPath))
+            #expect(!FileManager.default.fileExists(atPath: request.progressFile))
         }
     }
 
@@ -193,7 +197,7 @@ private final class StandIn: KeyDestination {
             let interrupted = StandIn(failures: [40: DestinationError(.refused, "no more")])
             let error = await failure(of: request, interrupted)
             #expect(error?.exitCode == 1 && error?.sentence.hasPrefix("no more; ") == true)
-            let progress = try #require(try IntoProgress.load(request.progressPath))
+            let progress = try #require(try IntoProgress.load(request.progressFile))
             #expect(progress.keysTotal == 60 && progress.answered.keys < 60)
             // Only what isn't known to be there is put again.
             let cluster = StandIn()
@@ -201,7 +205,7 @@ private final class StandIn: KeyDestination {
             #expect(summary.wasResumed && summary.keys == 60)
             #expect(UInt64(cluster.puts) == 60 - progress.answered.keys)
             #expect(cluster.values.merging(interrupted.values) { $1 } == Self.expected)
-            #expect(!FileManager.default.fileExists(atPath: request.progressPath))
+            #expect(!FileManager.default.fileExists(atPath: request.progressFile))
         }
     }
 
@@ -238,7 +242,7 @@ private final class StandIn: KeyDestination {
             let error = await failure(of: request, refusing)
             #expect(error?.exitCode == 1 && error?.sentence.hasPrefix("with the prefix 50 of 60 keys") == true)
             #expect(error?.sentence.contains("give a prefix of at most 8195 bytes") == true)
-            #expect(refusing.puts == 0 && !FileManager.default.fileExists(atPath: request.progressPath))
+            #expect(refusing.puts == 0 && !FileManager.default.fileExists(atPath: request.progressFile))
         }
     }
 
@@ -261,7 +265,7 @@ private final class StandIn: KeyDestination {
             for family in 0..<4 { try flipBit(of: "\(backup)/group-101/\(family)/0.chunk") }
             let error = await failure(of: request, StandIn())
             #expect(error?.exitCode == 2 && error?.sentence.contains(".chunk") == true)
-            #expect(FileManager.default.fileExists(atPath: request.progressPath))
+            #expect(FileManager.default.fileExists(atPath: request.progressFile))
         }
     }
 

@@ -49,7 +49,7 @@ import Testing
             exported.releaseChunk()
             let file = URL(fileURLWithPath: "\(directory)/0.chunk")
             var bytes = try Data(contentsOf: file)
-            bytes[isCompressed ? 40 : 100] ^= 1
+            bytes[isCompressed ? 16 : 100] ^= 1
             try bytes.write(to: file)
             #expect(try rows(index.cursor(lower: key(50), upper: key(55))).count == 5)
             #expect(throws: EngineError.self) { try rows(index.cursor(lower: key(0), upper: nil)) }

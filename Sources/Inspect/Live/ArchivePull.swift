@@ -111,7 +111,7 @@ public struct ArchivePull: Sendable {
             progress.families += 1
             if let match = known[number], try match.link(into: family.directory) {
                 progress.familiesReused += 1
-                progress.bytesReused += match.manifest.fileBytes
+                progress.bytesReused += manifest.fileBytes
                 manifests.append(match.manifest)
                 report(progress)
                 continue

@@ -52,7 +52,7 @@ public struct PullProgress: Sendable, Equatable {
     /// The expected size of the current group, and the part that has arrived.
     public var bytesTotal: UInt64 = 0
     public var bytes: UInt64 = 0
-    /// The bytes that were transferred, and those that were linked from an earlier backup.
+    /// The bytes that were transferred, and those that an earlier backup has saved. Both are uncompressed.
     public var bytesPulled: UInt64 = 0
     public var bytesReused: UInt64 = 0
     public var familiesReused = 0

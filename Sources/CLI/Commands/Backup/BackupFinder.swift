@@ -17,7 +17,7 @@ struct BackupLocationArgument: ParsableArguments {
     var value: BackupLocation? {
         get throws {
             try location.map { text in
-                let isPath = !text.isEmpty && !text.contains("://")
+                let isPath = !text.isEmpty && !text.contains("://") && !text.lowercased().hasPrefix("s3:")
                 return try BackupLocation(
                     isPath ? URL(fileURLWithPath: ArgumentText.plain(text)).standardized.path : text, option: "LOCATION"
                 )

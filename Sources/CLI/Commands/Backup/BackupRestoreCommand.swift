@@ -1,4 +1,5 @@
 import ArgumentParser
+import Client
 import FlotillaBackup
 import FlotillaClientCommands
 import FlotillaCommandSupport
@@ -82,6 +83,11 @@ struct BackupRestoreCommand: AsyncParsableCommand {
             throw BackupError(
                 "\(error); \(isStandalone ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
                     + "`flotilla backup list`")
+        } catch let error as BackupError where error.description.contains("\(location)/") {
+            throw BackupError(
+                "\(error); `flotilla backup verify` records damage, and `backup list` shows other backups")
+        } catch let error as ClientError where error.code == .unavailable && !dryRun {
+            throw ClientError(.outcomeUnknown, "\(error.message); some keys may be restored, so repeat the command")
         }
     }
 

@@ -60,7 +60,7 @@ struct BackupVerb: AsyncParsableCommand {
         var moveTimeout = 300
         @Option(
             help: "The new directory, or with --controllers an s3:// URL; it must not exist, or be empty.",
-            transform: { try LocalArchive.isRemote($0) ? ArgumentText.plain($0) : ArgumentText.newDirectory($0) })
+            transform: { try $0 == "-" ? ArgumentText.newDirectory($0) : LocalArchive.argument($0) })
         var out: String
         @Option(name: [.customShort("w"), .customLong("write-out")], help: "Output format: table or json.")
         var format: OutputFormat = .table

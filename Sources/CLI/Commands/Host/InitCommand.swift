@@ -62,7 +62,11 @@ struct InitCommand: AsyncParsableCommand {
             )
         }
         try await initialize()
-        let listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
+        let listing: HostListing
+        do { listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil } } catch {
+            if from != nil { note("if a host has stopped, start it again, or repeat the restore on empty directories") }
+            throw error
+        }
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
         if let source = listing.registry.restoreSource {
             note("restored \(source.location), taken at \(timeText(source.createdAt))")

@@ -14,8 +14,8 @@ struct HostService: RegistrableRPCService {
             try await agent.initialize($0)
             return NoContent()
         }
-        BackupInspection.rpc.serve(with: &router) { try await $0.execute(on: agent) }
-        BackupTask.rpc.serve(with: &router) { try await $0.execute(on: agent) }
+        BackupInspection.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
+        BackupTask.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
         ControllerRPC.list.serve(with: &router) { _ in throw await agent.redirect() }
         ControllerRPC.change.serve(with: &router) { _ in throw await agent.redirect() }
         ControllerRPC.report.serve(with: &router) { _ in throw await agent.redirect() }

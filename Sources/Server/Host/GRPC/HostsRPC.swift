@@ -26,8 +26,9 @@ package struct HostsRPC<Request: Codable & Sendable, Response: Codable & Sendabl
         ) { try Self.decode($0.message) }
     }
 
+    /// - Parameter endsWithCaller: cancels the handler when the caller disconnects.
     func serve(
-        with router: inout RPCRouter<some ServerTransport>,
+        with router: inout RPCRouter<some ServerTransport>, endsWithCaller: Bool = false,
         _ handler: @escaping @Sendable (Request) async throws -> Response
     ) {
         router.registerHandler(
@@ -35,7 +36,18 @@ package struct HostsRPC<Request: Codable & Sendable, Response: Codable & Sendabl
             serializer: ProtobufSerializer<Document>()
         ) { stream, _ in
             let request: Request = try await Self.decode(ServerRequest(stream: stream).message)
-            return try await StreamingServerResponse(single: ServerResponse(message: Self.encode(handler(request))))
+            let response = try await endsWithCaller ? Self.cancellable { try await handler(request) } : handler(request)
+            return try StreamingServerResponse(single: ServerResponse(message: Self.encode(response)))
+        }
+    }
+
+    /// gRPC does not cancel the task of a cancelled call.
+    private static func cancellable(_ body: @escaping @Sendable () async throws -> Response) async throws -> Response {
+        let task = Task { try await body() }
+        return try await withTaskCancellationHandler {
+            try await withRPCCancellationHandler(operation: { try await task.value }, onCancelRPC: task.cancel)
+        } onCancel: {
+            task.cancel()
         }
     }
 

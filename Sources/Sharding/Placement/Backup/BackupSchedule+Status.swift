@@ -81,10 +81,13 @@ extension HostRegistry {
         func add(_ kind: BackupProblem.Kind, _ text: String?, remedy: String) {
             if let text { problems.append(BackupProblem(kind: kind, text: text, remedy: remedy)) }
         }
+        let isReplacing = backup.failure == nil && backup.backups.last?.isUsable == false
         add(
             .failing, backup.problem(now: now),
-            remedy: "give every host free disk space and write access to the backup target, or choose another "
-                + "target with `flotilla backup schedule --to DIR`")
+            remedy: isReplacing
+                ? "a new backup starts by itself; check the target's storage, and see `flotilla backup schedule`"
+                : "give every host free disk space and write access to the backup target, or choose another "
+                    + "target with `flotilla backup schedule --to DIR`")
         let checks = (backup.checks ?? []).filter { !isReplaced($0.host) }
         for check in checks {
             let host = self[host: check.host]?.address ?? check.host
