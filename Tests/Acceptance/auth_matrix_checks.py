@@ -26,7 +26,7 @@ ANYONE = USER | {"anonymous", "stranger"}
 KEY, SECOND, FOREIGN = b"{t}a1", b"{t}a2", b"{t}c"
 
 # All other RPCs are for nodes.
-HOST_RPCS = {"List": MONITOR, "Change": ADMIN, "Initialize": ADMIN}
+HOST_RPCS = {"List": MONITOR, "Change": ADMIN, "Initialize": ADMIN, "RunBackupTask": ADMIN}
 # Only a host serves these. gateway_checks.py calls them.
 HOST_ONLY = {"Initialize", "Identify", "Claim", "InspectBackup", "RunBackupTask"}
 RPCS = [
