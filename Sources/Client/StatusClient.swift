@@ -5,7 +5,8 @@ package import Wire
 
 /// Asks single nodes about themselves and their group's membership.
 public final class StatusClient: Sendable {
-    private static let silenceMax: Duration = .seconds(10)
+    /// About 10 s of silence. Long requests are costly to repeat.
+    private static let missedProbesMax: Int = 7
 
     let connections: ConnectionPool
     let timeout: Duration
@@ -38,19 +39,9 @@ public final class StatusClient: Sendable {
         _ address: String, _ request: @escaping @Sendable () async throws -> Response
     ) async throws -> Response {
         guard let endpoint = Address(toCall: address) else { return try await request() }
-        return try await withThrowingTaskGroup(of: Response.self) { [connections] tasks in
-            tasks.addTask { try await request() }
-            tasks.addTask {
-                var seenAt = ContinuousClock.now
-                while seenAt.duration(to: .now) < Self.silenceMax {
-                    try await Task.sleep(for: .seconds(1))
-                    if await Liveness(connections: connections).isAlive(endpoint) { seenAt = .now }
-                }
-                throw ClientError(.unavailable, "\(address) has stopped responding")
-            }
-            defer { tasks.cancelAll() }
-            guard let response = try await tasks.next() else { throw CancellationError() }
-            return response
+        let liveness = Liveness(connections: connections, missesMax: Self.missedProbesMax)
+        do { return try await liveness.whileAlive(endpoint, request) } catch let error as KvError {
+            throw ClientError(.unavailable, error.message)
         }
     }
 

@@ -25,6 +25,17 @@ package final class HostThread: @unchecked Sendable {
         pthread_detach(try HostThread(name: name, body).thread)
     }
 
+    /// Runs blocking work on a new thread, and suspends until it ends. Cancellation does not stop it.
+    package static func run<Value: Sendable>(name: String, _ body: @escaping @Sendable () throws -> Value)
+        async throws -> Value
+    {
+        try await withCheckedThrowingContinuation { continuation in
+            do { try detach(name: name) { continuation.resume(with: Result(catching: body)) } } catch {
+                continuation.resume(throwing: error)
+            }
+        }
+    }
+
     /// The system's error number, or 0.
     private static func start(_ start: Start, _ thread: inout pthread_t) -> Int32 {
         let argument = Unmanaged.passRetained(start)

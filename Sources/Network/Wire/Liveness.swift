@@ -5,14 +5,16 @@ package import Keyspace
 /// cut off, keeps its connections open and says nothing: to wait for it would hold up a shard that others could serve.
 package struct Liveness: Sendable {
     package let connections: ConnectionPool
+    /// Consecutive failed probes after which a node counts as down. A single one may be a short stall.
+    private let missesMax: Int
 
-    package init(connections: ConnectionPool) { self.connections = connections }
+    package init(connections: ConnectionPool, missesMax: Int = 2) {
+        (self.connections, self.missesMax) = (connections, missesMax)
+    }
 
     /// Between questions, and how long an answer may take.
     private static let interval: Duration = .milliseconds(500)
     private static let patience: Duration = .seconds(1)
-    /// Questions in a row without an answer: one may fall into a node's bad moment.
-    private static let missesMax = 2
 
     /// Whether somebody answers at an address, whoever it is.
     package func isAlive(_ endpoint: Address) async -> Bool {
@@ -39,7 +41,7 @@ package struct Liveness: Sendable {
             group.addTask { try await body() }
             group.addTask {
                 var misses = 0
-                while misses < Self.missesMax {
+                while misses < missesMax {
                     try await Task.sleep(for: isLongPoll && misses == 0 ? Self.interval * 4 : Self.interval)
                     misses = await isAlive(endpoint) ? 0 : misses + 1
                 }

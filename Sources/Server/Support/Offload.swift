@@ -16,17 +16,11 @@ package func offload<Result: Sendable>(_ body: @escaping @Sendable () throws -> 
 func offloadLong<Result: Sendable>(at priority: MovePriority = .low, _ body: @escaping @Sendable () throws -> Result)
     async throws -> Result
 {
-    try await withCheckedThrowingContinuation { continuation in
-        // Not one of the queue's threads: without privileges a thread can't be made important again.
-        do throws(EngineError) {
-            try HostThread.detach(name: "copier") {
-                // Of this thread alone, on Linux (setpriority(2), "C library/kernel differences").
-                _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, priority.niceness)
-                continuation.resume(with: Swift.Result { try body() })
-            }
-        } catch {
-            continuation.resume(throwing: error)
-        }
+    // Not one of the queue's threads: without privileges a thread can't be made important again.
+    try await HostThread.run(name: "copier") {
+        // Of this thread alone, on Linux (setpriority(2), "C library/kernel differences").
+        _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, priority.niceness)
+        return try body()
     }
 }
 

@@ -1,24 +1,24 @@
 internal import Synchronization
 
 /// State under a lock, for whose changes tasks can wait.
-final class Monitor<State: Sendable>: Sendable {
+package final class Monitor<State: Sendable>: Sendable {
     private let storage: Mutex<(state: State, waiters: [AsyncStream<Void>.Continuation])>
 
-    init(_ state: State) { storage = Mutex((state, [])) }
+    package init(_ state: State) { storage = Mutex((state, [])) }
 
     /// Wakes no task.
-    func withLock<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
+    package func withLock<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
         try storage.withLock { try body(&$0.state) }
     }
 
     /// Wakes the waiting tasks.
-    func update<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
+    package func update<Value: Sendable>(_ body: (inout State) throws -> Value) rethrows -> Value {
         defer { for waiter in storage.withLock({ exchange(&$0.waiters, with: []) }) { waiter.finish() } }
         return try withLock(body)
     }
 
     /// Calls `probe` after each update, until it returns a value. Throws if the task is cancelled.
-    func wait<Value: Sendable>(_ probe: (inout State) throws -> Value?) async throws -> Value {
+    package func wait<Value: Sendable>(_ probe: (inout State) throws -> Value?) async throws -> Value {
         while true {
             let (change, waiter) = AsyncStream.makeStream(of: Void.self)
             let value = try storage.withLock { storage in
