@@ -75,8 +75,9 @@ package struct Fence: Sendable, Equatable {
             """
         case .removed?:
             """
-            this node is fenced and serves nothing, because group \(gid) continues with other members; stop it, \
-            unless its address has just changed and it is still catching up
+            this node is fenced and serves nothing, because group \(gid) continues with other members; a managed \
+            host stops it by itself; if it is hand-run, stop it, unless its address has just changed and it is \
+            still catching up
             """
         }
     }
