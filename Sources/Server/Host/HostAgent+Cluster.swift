@@ -52,13 +52,15 @@ extension HostAgent {
         return identity
     }
 
-    func initialize(_ request: InitRequest) async throws {
+    func initialize(_ request: InitRequest) async throws -> InitResponse {
         if let controllers = request.adopt {
             do { try await options.gateway.checkEngine(engine, controllers: controllers) } catch {
                 throw KvError(.failedPrecondition, error.description)
             }
         }
-        try await join(ClusterInitializer(own: identify(), options: options, peers: peers).run(request))
+        let cluster = try await ClusterInitializer(own: identify(), options: options, peers: peers).run(request)
+        try join(cluster)
+        return InitResponse(cluster)
     }
 
     /// Durably makes the host part of a cluster.

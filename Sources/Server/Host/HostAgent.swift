@@ -87,7 +87,15 @@ package actor HostAgent {
         }
     }
 
-    func redirect() async -> KvError { await gateway?.redirect() ?? KvError(.unavailable, "the host is starting") }
+    func redirect() async -> KvError {
+        // No controller can report the failure of its own first replica.
+        if let first = registry?[group: .controller]?.replicas.first, [.initial, .restoring].contains(first.state),
+            let problem = replicas[first.name]?.report.problem
+        {
+            return KvError(.unavailable, problem)
+        }
+        return await gateway?.redirect() ?? KvError(.unavailable, "the host is starting")
+    }
 
     func follow(_ stored: HostRegistry) {
         directory.contents.registry = stored

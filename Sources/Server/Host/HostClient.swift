@@ -1,5 +1,6 @@
 package import Client
 package import FlotillaPlacement
+internal import Keyspace
 
 struct IdentifyRequest: Codable, Sendable {
     /// The caller's address, so that `init` also finds hosts that are in no `--join` list.
@@ -33,9 +34,18 @@ package struct InitRequest: Codable, Sendable {
     }
 }
 
+package struct InitResponse: Codable, Sendable {
+    /// The address of the host with the controller's first replica. `nil` with `--adopt`, and before release 0.4.0.
+    package let controllerHost: String?
+
+    init(_ registry: HostRegistry) {
+        controllerHost = registry[group: .controller]?.replicas.first?.host.flatMap { registry[host: $0]?.address }
+    }
+}
+
 /// The methods that every host serves.
 enum HostRPC {
-    static let initialize: HostsRPC<InitRequest, NoContent> = HostsRPC("Initialize")
+    static let initialize: HostsRPC<InitRequest, InitResponse> = HostsRPC("Initialize")
     static let identify: HostsRPC<IdentifyRequest, HostIdentity> = HostsRPC("Identify")
     static let claim: HostsRPC<HostRegistry, NoContent> = HostsRPC("Claim")
 }
@@ -48,10 +58,17 @@ extension StatusClient {
     }
 
     /// Throws `unavailable` while hosts are missing. The same request may be repeated.
-    package func initialize(_ request: InitRequest, at address: String, timeout: Duration) async throws {
-        _ = try await whileResponding(address) {
+    package func initialize(_ request: InitRequest, at address: String, timeout: Duration) async throws -> InitResponse
+    {
+        try await whileResponding(address) {
             try await self.send(HostRPC.initialize, request, to: address, timeout: timeout)
         }
+    }
+
+    /// Why a request to the controller fails on this host.
+    package func controllerProblem(on address: String) async -> String? {
+        do { _ = try await send(ControllerRPC.list, NoContent(), to: address) } catch { return error.message }
+        return nil
     }
 }
 

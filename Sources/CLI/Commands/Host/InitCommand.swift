@@ -61,12 +61,7 @@ struct InitCommand: AsyncParsableCommand {
                 "authentication is enabled last; if init ends early, use `flotilla user add NAME` and `flotilla auth enable`"
             )
         }
-        try await initialize()
-        let listing: HostListing
-        do { listing = try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil } } catch {
-            if from != nil { note("if a host has stopped, start it again, or repeat the restore on empty directories") }
-            throw error
-        }
+        let listing = try await waitUntilReady(after: initialize())
         if adopt != nil { note("point all clients at the hosts, then run `flotilla host resume --wait`") }
         if let source = listing.registry.restoreSource {
             note("restored \(source.location), taken at \(timeText(source.createdAt))")
@@ -77,7 +72,7 @@ struct InitCommand: AsyncParsableCommand {
         try listing.overview.write(as: cluster.format)
     }
 
-    private func initialize() async throws {
+    private func initialize() async throws -> InitResponse {
         let (client, request) = (cluster.makeStatusClient(), request)
         let timeout = Duration.seconds(min(cluster.timeout, ArgumentLimits.waitSecondsMax))
         let deadline = ContinuousClock.now + timeout
@@ -88,6 +83,22 @@ struct InitCommand: AsyncParsableCommand {
                     timeout: from == nil ? max(timeout, .seconds(30)) : BackupWorker.timeLimit)
             } catch let error as ClientError { guard error.code == .unavailable, .now < deadline else { throw error } }
             try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
+    private func waitUntilReady(after response: InitResponse) async throws -> HostListing {
+        do {
+            return try await PlacementWaiter(cluster).wait { $0.overview.ready || adopt != nil }
+        } catch let error as ClientError where error.code == .unavailable {
+            // A running controller has named the cause itself.
+            guard let host = response.controllerHost,
+                (try? await cluster.makeController().hosts(timeout: .seconds(3))) == nil,
+                let problem = await cluster.makeStatusClient().controllerProblem(on: host)
+            else { throw error }
+            throw ClientError(
+                .unavailable,
+                "the controller does not respond on its first host, \(host): \(problem); start or repair that host"
+                    + (from == nil ? "" : ", or repeat `init --from` on empty directories"))
         }
     }
 

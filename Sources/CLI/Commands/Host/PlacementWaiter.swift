@@ -8,6 +8,8 @@ import FlotillaPlacement
 struct PlacementWaiter {
     /// The wait ends if placement is blocked or the controller is unavailable for this long, or for --timeout.
     private static let blockedSecondsMin: Double = 30
+    /// The last request can prolong the wait by this much.
+    private static let requestTimeout: Duration = .seconds(10)
 
     private let cluster: ClusterOptions
     private let controller: ControllerClient
@@ -23,7 +25,7 @@ struct PlacementWaiter {
         while .now < deadline {
             var lines: [String] = []
             do {
-                if let listing = try await controller.hosts() {
+                if let listing = try await controller.hosts(timeout: Self.requestTimeout) {
                     if isDone(listing) { return listing }
                     let activities = listing.overview.activities
                     if !activities.isEmpty, !activities.contains(where: \.waiting) { deadline = .now + limit }

@@ -4,8 +4,8 @@ internal import GRPCCore
 
 extension ControllerClient {
     /// Returns `nil` if the cluster has no managed hosts.
-    package func hosts() async throws(ClientError) -> HostListing? {
-        try await callLeader { client, options in
+    package func hosts(timeout: Duration? = nil) async throws(ClientError) -> HostListing? {
+        try await callLeader(patience: timeout) { client, options in
             do {
                 return try await ControllerRPC.list.call(NoContent(), on: client, options: options)
             } catch let error as RPCError where error.code == .unimplemented {

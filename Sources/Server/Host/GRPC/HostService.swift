@@ -10,10 +10,7 @@ struct HostService: RegistrableRPCService {
             try await agent.join($0)
             return NoContent()
         }
-        HostRPC.initialize.serve(with: &router) {
-            try await agent.initialize($0)
-            return NoContent()
-        }
+        HostRPC.initialize.serve(with: &router) { try await agent.initialize($0) }
         BackupInspection.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
         BackupTask.rpc.serve(with: &router, endsWithCaller: true) { try await $0.execute(on: agent) }
         ControllerRPC.list.serve(with: &router) { _ in throw await agent.redirect() }
