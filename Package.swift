@@ -299,13 +299,15 @@ var targets: [Target] = [
     .target(
         name: "FlotillaCommandSupport", dependencies: ["Bytes", "Engines", "Keyspace", argumentParser],
         path: "Sources/CLI/Support", swiftSettings: settings),
-    // `flotilla snapshot`: the commands on them, each of which reads in a child process.
+    // Backups in directories and S3.
     .target(
         name: "FlotillaBackup",
         dependencies: [
-            "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "Keyspace", argumentParser,
+            "Engines", "FlotillaCommandSupport", "FlotillaInspect", "FlotillaPlacement", "FlotillaTransfer", "Keyspace",
+            argumentParser,
         ],
         path: "Sources/Backup", swiftSettings: unoptimized),
+    // `flotilla snapshot`: the commands on them, each of which reads in a child process.
     .target(
         name: "FlotillaInspectCommands",
         dependencies: [

@@ -22,7 +22,7 @@ package struct StoredBackup: Codable, Sendable {
     package let location: BackupLocation
     package var startedAtMs: UInt64?
     package var receipt: BackupReceipt
-    /// False if only its `.verified` file is left.
+    /// False if its manifest or its seal is missing or not readable.
     package var hasFiles: Bool = true
 
     package init(location: BackupLocation, startedAtMs: UInt64? = nil, receipt: BackupReceipt = BackupReceipt()) {
@@ -44,7 +44,7 @@ extension BackupStore {
 
     /// The location itself if it is a backup, or else the verified backups of a target or of one cluster in it.
     ///
-    /// - Parameter readsReceipts: also reads each seal. In S3, this takes requests for each backup.
+    /// - Parameter readsReceipts: takes further S3 requests for each backup.
     package func list(readsReceipts: Bool = true) throws -> [StoredBackup] {
         let top = try names(in: "")
         if top.contains(Archive.manifestName) {
@@ -60,17 +60,15 @@ extension BackupStore {
             folders.append(("\(name)/", try names(in: name)))
         }
         let found = folders.flatMap { prefix, names in
-            let present = Set(names)
-            return BackupLayout.verified(among: names).suffix(Self.backupsListedMax).map {
-                (path: prefix + $0, isPresent: present.contains($0))
-            }
+            BackupLayout.verified(among: names).suffix(Self.backupsListedMax).map { prefix + $0 }
         }
-        if readsReceipts {
-            try fetch(found.flatMap { [$0.path + BackupLayout.markerSuffix, "\($0.path)/\(Archive.sealName)"] })
+        func requiredFiles(_ path: String) -> [String] {
+            ["\(path)/\(Archive.manifestName)", "\(path)/\(Archive.sealName)"]
         }
-        let hasSeals = readsReceipts || location.bucketPath == nil
-        return try found.map { path, isPresent in
-            let hasFiles = isPresent && (!hasSeals || fileExists("\(localPath)/\(path)/\(Archive.sealName)"))
+        let present = Set(try readable(among: found.flatMap(requiredFiles)))
+        if readsReceipts { try fetch(found.map { $0 + BackupLayout.markerSuffix }) }
+        return try found.map { path in
+            let hasFiles = present.isSuperset(of: requiredFiles(path))
             var backup = StoredBackup(location: try location.appending(path))
             (backup.startedAtMs, backup.hasFiles) = (BackupLayout.time(inName: backup.location.name), hasFiles)
             if readsReceipts,
@@ -90,6 +88,12 @@ extension BackupStore {
         let chunks = archive.manifest.chunks(of: groups ?? archive.manifest.groups.map(\.gid))
         try fetch(archive.manifest.groups.map { "\($0.path)/\(Archive.headerName)" } + chunks.map(\.name))
         return archive
+    }
+
+    /// Returns the local path of the whole archive. It does not throw for damage, which the reader reports.
+    package func download() throws -> String {
+        do { _ = try openArchive(groups: nil) } catch let error as EngineError where error.archiveDamage != nil {}
+        return localPath
     }
 
     /// Reads every file, and compares it with the sealed manifest. It throws if the store fails, not for damage.

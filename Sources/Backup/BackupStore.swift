@@ -12,6 +12,8 @@ package protocol BackupStore {
 
     /// The entries of a folder; none if it does not exist.
     func names(in folder: String) throws -> [String]
+    /// Those of the files that exist and may be read.
+    func readable(among files: [String]) throws -> [String]
     /// Makes those of the files that exist readable below `localPath`.
     func fetch(_ files: [String]) throws
     /// Frees the space that `fetch` has taken.
@@ -61,6 +63,7 @@ private struct DirectoryStore: BackupStore {
         return []
     }
 
+    func readable(among files: [String]) -> [String] { files.filter { access("\(localPath)/\($0)", R_OK) == 0 } }
     func fetch(_ files: [String]) {}
     func release(_ files: [String]) {}
 
@@ -94,9 +97,14 @@ private struct S3Store: BackupStore {
         try rclone.run(["lsf", "--dir-slash=false", "\(location.remote)/\(folder)"], check: heartbeat)
     }
 
+    func readable(among files: [String]) throws -> [String] {
+        try rclone.run(
+            ["lsf", "--recursive", "--files-only", location.remote], files: files, staging: staging, check: heartbeat)
+    }
+
     func fetch(_ files: [String]) throws {
         let isLarge = files.contains { $0.hasSuffix(".chunk") }
-        try rclone.run(["copy"], files: files, from: location.remote, to: localPath, staging: staging) {
+        try rclone.run(["copy", location.remote, localPath], files: files, staging: staging) {
             heartbeat()
             if isLarge { try staging.checkSpace(for: localPath) }
         }
@@ -125,7 +133,7 @@ extension Rclone {
         check: () throws -> Void = {}
     ) throws {
         for command in [["copy", "--no-check-dest"], ["check", "--download", "--one-way", "--checkers=16"]] {
-            try run(command, files: files, from: directory, to: location.remote, staging: staging, check: check)
+            try run(command + [directory, location.remote], files: files, staging: staging, check: check)
         }
     }
 }

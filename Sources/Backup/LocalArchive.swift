@@ -14,8 +14,17 @@ package final class LocalArchive {
     package let origin: String?
     private let store: (any BackupStore)?
 
-    /// - Parameter heartbeat: is called often during a download.
-    package init(_ text: String, heartbeat: @escaping () -> Void = {}) throws(BackupError) {
+    /// - Parameters:
+    ///   - acceptsTarget: `false` for a restore. Its user must choose, because this machine may not see the newest backup.
+    ///   - heartbeat: is called often during a download.
+    package init(_ text: String, acceptsTarget: Bool = true, heartbeat: @escaping () -> Void = {}) throws(BackupError) {
+        func newest(at location: BackupLocation) throws -> BackupLocation? {
+            let found = try location.store(BackupStaging()).list(readsReceipts: false).map(\.location)
+            if !acceptsTarget, let choices = BackupLayout.choices(among: found, except: location) {
+                throw BackupError("\(location) is a target, not a backup; name one of these: \(choices)")
+            }
+            return try BackupLayout.choose(from: found)
+        }
         let store: any BackupStore
         do {
             guard Self.isRemote(text) else {
@@ -24,21 +33,14 @@ package final class LocalArchive {
                 }
                 let location =
                     isTarget == true ? try? BackupLocation(URL(fileURLWithPath: text).standardized.path) : nil
-                (path, origin, self.store) = (try location.flatMap(Self.newest)?.description ?? text, nil, nil)
+                (path, origin, self.store) = (try location.flatMap(newest)?.description ?? text, nil, nil)
                 return
             }
             let location = try BackupLocation(text)
-            store = try (Self.newest(at: location) ?? location).store(BackupStaging(), heartbeat: heartbeat)
+            store = try (newest(at: location) ?? location).store(BackupStaging(), heartbeat: heartbeat)
         } catch { throw BackupError((error as? KvError)?.message ?? "\(error)") }
-        do { _ = try store.openArchive(groups: nil) } catch {
-            // The reader reports damage itself.
-            guard (error as? EngineError)?.archiveDamage != nil else { throw BackupError(store.describe("\(error)")) }
-        }
-        (path, origin, self.store) = (store.localPath, store.location.description, store)
-    }
-
-    private static func newest(at location: BackupLocation) throws -> BackupLocation? {
-        try BackupLayout.choose(from: location.store(BackupStaging()).list(readsReceipts: false).map(\.location))
+        do { path = try store.download() } catch { throw BackupError(store.describe("\(error)")) }
+        (origin, self.store) = (store.location.description, store)
     }
 
     package static func isRemote(_ text: String) -> Bool { text.hasPrefix(BackupLocation.scheme) }

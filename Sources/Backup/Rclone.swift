@@ -48,12 +48,12 @@ struct Rclone: Sendable {
         secrets = keys.values.sorted { $0.count > $1.count }
     }
 
-    /// Runs a command on these files below `source`. Those that do not exist are left out.
-    func run(
-        _ command: [String], files: [String], from source: String, to target: String, staging: BackupStaging,
-        check: () throws -> Void
-    ) throws {
-        guard !files.isEmpty else { return }
+    /// Runs a command on these files below its source. Those that do not exist are left out.
+    @discardableResult
+    func run(_ arguments: [String], files: [String], staging: BackupStaging, check: () throws -> Void = {}) throws
+        -> [String]
+    {
+        guard !files.isEmpty else { return [] }
         if let name = files.first(where: { $0.contains(where: \.isNewline) || $0.split(separator: "/").contains("..") })
         {
             throw BackupError("the manifest has the invalid file name \(name.debugDescription)")
@@ -61,7 +61,7 @@ struct Rclone: Sendable {
         let list = try staging.directory("lists") + "/\(UUID())"
         try writeFile(list, Array(files.joined(separator: "\n").utf8))
         defer { _ = unlinkFile(list) }
-        try run(command + ["--no-traverse", "--files-from-raw=\(list)", source, target], check: check)
+        return try run(arguments + ["--no-traverse", "--files-from-raw=\(list)"], check: check)
     }
 
     @discardableResult

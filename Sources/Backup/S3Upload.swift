@@ -1,7 +1,7 @@
 internal import Engines
 package import FlotillaInspect
 package import FlotillaPlacement
-internal import Synchronization
+internal import FlotillaTransfer
 
 /// Uploads an archive's chunks in batches while further ones are written, and then deletes the local files.
 package final class S3Upload: ArchiveUpload {
@@ -10,13 +10,14 @@ package final class S3Upload: ArchiveUpload {
     private static let batchBytes: ClosedRange<Int> = (32 << 20)...(stagedBytesMax / 2)
     /// A small file takes a block of the disk.
     private static let fileBytesMin: Int = 4 << 10
-    private static let pollInterval: Duration = .milliseconds(20)
 
     private struct State {
         var directory: String = ""
         var pending: [(name: String, bytes: Int)] = []
         /// The reservations, and the files that are pending or being uploaded.
         var stagedBytes: Int = 0
+        /// The files whose upload has begun.
+        var sent: [String] = []
         var isUploading: Bool = false
         var failure: (any Error)?
     }
@@ -26,7 +27,7 @@ package final class S3Upload: ArchiveUpload {
     private let target: BackupLocation
     private let rclone: Rclone
     private let staging: BackupStaging
-    private let state: Mutex<State> = Mutex(State())
+    private let state: Monitor<State> = Monitor(State())
 
     package var location: String { target.description }
 
@@ -49,7 +50,7 @@ package final class S3Upload: ArchiveUpload {
 
     package func add(_ file: String, in directory: String, bytes: Int, reserved: Int) {
         let bytes = max(bytes, Self.fileBytesMin)
-        state.withLock { state in
+        state.update { state in
             state.directory = directory
             state.pending.append((file, bytes))
             state.stagedBytes += bytes - reserved
@@ -71,12 +72,13 @@ package final class S3Upload: ArchiveUpload {
         }
     }
 
-    /// Stops uploading, and tries to delete what was stored. The location was empty before.
+    /// Stops uploading, and tries to delete the stored files. Those of other writers stay.
     package func abandon() async {
-        state.withLock { $0.failure = $0.failure ?? CancellationError() }
+        state.update { $0.failure = $0.failure ?? CancellationError() }
         await Task {
-            while state.withLock(\.isUploading) { try? await Task.sleep(for: Self.pollInterval) }
-            try? await blocking { [self] in try rclone.run(["delete", "--fast-list", target.remote]) }
+            try? await state.wait { $0.isUploading ? nil : () }
+            let files = state.withLock { $0.sent }
+            try? await blocking { [self] in try rclone.run(["delete", target.remote], files: files, staging: staging) }
         }.value
     }
 
@@ -84,15 +86,11 @@ package final class S3Upload: ArchiveUpload {
 
     /// Every request of an upload has a timeout, which bounds the wait.
     private func wait(until isDone: (inout State) -> Bool) async throws {
-        while true {
-            let isOver = try state.withLock { state in
-                if let failure = state.failure { throw failure }
-                if isDone(&state) { return true }
-                startBatch(&state)
-                return false
-            }
-            if isOver { return }
-            try await Task.sleep(for: Self.pollInterval)
+        try await state.wait { state -> Void? in
+            if let failure = state.failure { throw failure }
+            if isDone(&state) { return () }
+            startBatch(&state)
+            return nil
         }
     }
 
@@ -109,7 +107,7 @@ package final class S3Upload: ArchiveUpload {
         Task {
             var failure: (any Error)?
             do { try await blocking { [self] in try upload(files, from: directory) } } catch { failure = error }
-            self.state.withLock { [failure] in
+            self.state.update { [failure] in
                 ($0.isUploading, $0.stagedBytes, $0.failure) = (false, $0.stagedBytes - bytes, $0.failure ?? failure)
             }
         }
@@ -119,17 +117,14 @@ package final class S3Upload: ArchiveUpload {
         if let lost = files.first(where: { !fileExists("\(directory)/\($0)") }) {
             throw BackupError("\(directory)/\(lost) was deleted before its upload")
         }
+        state.withLock { $0.sent += files }
         try rclone.upload(files, from: directory, to: target, staging: staging) {
-            if let failure = state.withLock(\.failure) { throw failure }
+            if let failure = state.withLock({ $0.failure }) { throw failure }
         }
         if directory != self.directory { for file in files { _ = unlinkFile("\(directory)/\(file)") } }
     }
 
     private func blocking(_ body: @escaping @Sendable () throws -> Void) async throws {
-        try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
-            do { try HostThread.detach(name: "upload") { continuation.resume(with: Result(catching: body)) } } catch {
-                continuation.resume(throwing: error)
-            }
-        }
+        try await HostThread.run(name: "upload", body)
     }
 }

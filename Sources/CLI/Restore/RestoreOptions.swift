@@ -42,7 +42,7 @@ package struct RestoreOptions: ParsableArguments {
 
     /// - Parameter connect: makes the way to the cluster whose controllers have these addresses.
     package func run(_ connect: ([String]) throws -> any KeyDestination) async throws {
-        let archive = try LocalArchive(from)
+        let archive = try LocalArchive(from, acceptsTarget: false)
         defer { withExtendedLifetime(archive) {} }
         if let out = new.out { return try new.run(from: archive.path, to: out) }
         try await into.run(from: archive, try connect(into.endpoints))

@@ -12,15 +12,16 @@ struct HostsReport: Encodable {
     let backup: Backup?
 
     init(_ listing: HostListing, now: UInt64) {
-        (overview, backup) = (listing.overview, listing.registry.backup.map { Backup($0, now: now) })
+        (overview, backup) = (listing.overview, Backup(listing.registry, now: now))
     }
 }
 
 extension HostsReport.Backup {
-    fileprivate init(_ schedule: BackupSchedule, now: UInt64) {
+    fileprivate init?(_ registry: HostRegistry, now: UInt64) {
+        guard let schedule = registry.backup else { return nil }
         let newest = schedule.usable.isEmpty ? "" : "; the newest is \(schedule.ageSeconds(now: now)) s old"
         let interval = schedule.isPaused ? "Paused" : "Every \(schedule.settings.everySeconds) s"
         summary = "\(interval). Verified backups: \(schedule.usable.count)\(newest)."
-        problem = schedule.problem(now: now)
+        problem = registry.backupProblems(now: now).first?.text
     }
 }

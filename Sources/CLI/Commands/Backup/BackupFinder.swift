@@ -46,8 +46,7 @@ struct BackupFinder {
     private let cluster: ClusterOptions
     private let isDefault: Bool
 
-    /// - Parameter onlyLocal: a host runs the command, and must not pass it on.
-    init(_ given: BackupLocation?, _ cluster: ClusterOptions, onlyLocal: Bool = false) async throws {
+    init(_ given: BackupLocation?, _ cluster: ClusterOptions) async throws {
         (self.cluster, isDefault) = (cluster, given == nil)
         var (problems, isListed, listing) = ([String](), false, HostListing?.none)
         if let given {
@@ -56,7 +55,6 @@ struct BackupFinder {
                 found = try given.store(BackupStaging()).list().map { Found(backup: $0) }
                 isListed = true
             } catch { problems.append("this machine: \(error)") }
-            if onlyLocal { return }
             let controller = ControllerClient(
                 endpoints: cluster.addresses, deadline: Self.optionalClusterTimeout, security: cluster.security)
             listing = try? await controller.hosts()
@@ -71,7 +69,13 @@ struct BackupFinder {
         }
         registry = listing?.registry
         guard found.first?.backup.location != location else { return }
-        let responses = await listing?.ask(BackupTask(.list, at: location), cluster) ?? []
+        var responses = await listing?.ask(BackupTask(.list, at: location), cluster) ?? []
+        // Other clusters' directories may be unreadable, or too many to list.
+        let listed = Set(responses.flatMap { $0.response.backups ?? [] }.map(\.location))
+        if isDefault, let listing, !listed.isSuperset(of: scheduled.map(\.location)) {
+            let own = try location.appending(listing.registry.backupDirectoryName)
+            responses += await listing.ask(BackupTask(.list, at: own), cluster).filter { $0.response.problem == nil }
+        }
         // Where a host has responded, this machine is not expected to have access.
         if !responses.isEmpty { problems = [] }
         for (host, response) in responses {
@@ -129,6 +133,23 @@ struct BackupFinder {
                 "no running host finds the backup \(chosen)" + (choices.map { "; name one of these: \($0)" } ?? ""))
         }
         return newest
+    }
+
+    /// Reads the backup from its target, and records the result in the schedule.
+    func verify(_ found: Found) async throws -> BackupVerdict {
+        let location = found.backup.location
+        let result =
+            if let host = found.host { try await self.run(.verify, on: host, at: location).verdict } else {
+                try location.store(BackupStaging()).verify()
+            }
+        guard let verdict = result else { throw BackupError("the host has sent no result") }
+        if let run = scheduled.first(where: { $0.location == location })?.run, run.damage != verdict.damage {
+            do {
+                try await cluster.makeController().change(
+                    .backup(.readBack(number: run.number, id: nil, damage: verdict.damage)))
+            } catch { note("warning: the schedule has not recorded the result: \(error.message)") }
+        }
+        return verdict
     }
 
     /// Runs a task on one host.

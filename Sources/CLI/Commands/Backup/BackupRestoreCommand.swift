@@ -14,8 +14,9 @@ struct BackupRestoreCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "restore", abstract: "Bring keys from a backup back into the running cluster.",
         discussion: """
-            The default is the newest backup. It deletes no key, and overwrites none without --existing overwrite. An \
-            interrupted restore can be repeated. To restore a lost cluster, use `flotilla init --from`.
+            The default is the newest backup. It deletes no key, and overwrites none without --existing overwrite. To \
+            repeat an interrupted restore, name its backup, because a newer one may exist by then. To \
+            restore a lost cluster, use `flotilla init --from`.
 
             Examples:
               flotilla backup restore --redis-db 0 --dry-run
@@ -32,6 +33,11 @@ struct BackupRestoreCommand: AsyncParsableCommand {
         let expired: UInt64
         /// Known only in a dry run. Otherwise they count as restored.
         let overwritten: UInt64?
+    }
+
+    private enum Outcome: Codable {
+        case restored(IntoSummary)
+        case unreadable(cause: String)
     }
 
     @OptionGroup var place: BackupLocationArgument
@@ -61,45 +67,66 @@ struct BackupRestoreCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let finder = try await BackupFinder(place.value, cluster, onlyLocal: onHost)
+        if onHost, let location = try place.value { return try await writeJSON(restore(location)) }
+        let finder = try await BackupFinder(place.value, cluster)
         let found = try finder.newest()
         let location = found.backup.location
-        if onHost { return try await writeJSON(restore(location)) }
         note(
             "\(dryRun ? "reading" : "restoring") \(location)"
                 + (found.backup.startedAtMs.map { ", taken at \(timeText($0))" } ?? ""))
         if found.backup.receipt.consistent == false {
             note("warning: the backup is inconsistent: \(ArchiveManifest.inconsistencyWarning)")
         }
-        do {
-            if let host = found.host {
-                let json = try await finder.run(.restore(selection), on: host, at: location).restored ?? ""
-                try write(JSONDecoder().decode(IntoSummary.self, from: Data(json.utf8)), of: location)
-            } else {
-                try await write(restore(location), of: location)
+        switch try await restore(found, finder) {
+        case .restored(let summary):
+            if summary.keys == 0, !selection.onlyPrefix.isEmpty { throw noMatch(in: location, finder.registry) }
+            try write(summary, of: location)
+        case .unreadable(let cause):
+            // The fault may be in a downloaded copy, so the target is read again.
+            guard let damage = try await finder.verify(found).damage else {
+                throw BackupError(TerminalText.line(cause))
             }
-        } catch let error as BackupError where error.description.contains(IntoRun.noKeysText) {
-            let isStandalone = redisDb == nil && finder.registry?.settings.redisMode == .standalone
-            throw BackupError(
-                "\(error); \(isStandalone ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
-                    + "`flotilla backup list`")
-        } catch let error as BackupError where error.description.contains("\(location)/") {
-            throw BackupError(
-                "\(error); `flotilla backup verify` records damage, and `backup list` shows other backups")
-        } catch let error as ClientError where error.code == .unavailable && !dryRun {
-            throw ClientError(.outcomeUnknown, "\(error.message); some keys may be restored, so repeat the command")
+            note(
+                TerminalText.line(
+                    "flotilla: the backup is damaged: \(damage); name another one from `flotilla backup list`"))
+            throw Exit.notFound
         }
     }
 
-    private func restore(_ location: BackupLocation) async throws -> IntoSummary {
+    private func noMatch(in location: BackupLocation, _ registry: HostRegistry?) -> BackupError {
+        var text = "\(location) has no key"
+        if let onlyPrefix { text += " with the prefix \"\(TerminalText.line(onlyPrefix))\"" }
+        if let redisDb { text += " in Redis database \(redisDb)" }
+        let mayMeanRedis = redisDb == nil && registry?.settings.redisMode == .standalone
+        return BackupError(
+            "\(text); \(mayMeanRedis ? "add --redis-db N for Redis keys, or " : "")name an earlier backup from "
+                + "`flotilla backup list`")
+    }
+
+    private func restore(_ found: BackupFinder.Found, _ finder: BackupFinder) async throws -> Outcome {
+        guard let host = found.host else { return try await restore(found.backup.location) }
+        do {
+            let json = try await finder.run(.restore(selection), on: host, at: found.backup.location).restored ?? ""
+            return try JSONDecoder().decode(Outcome.self, from: Data(json.utf8))
+        } catch let error as ClientError where error.code == .unavailable && !dryRun {
+            throw ClientError(
+                .outcomeUnknown,
+                "\(error.message); some keys may be restored, so repeat the command with the location "
+                    + found.backup.location.description)
+        }
+    }
+
+    private func restore(_ location: BackupLocation) async throws -> Outcome {
         let (archive, selection) = (try LocalArchive(location.description), selection)
         defer { withExtendedLifetime(archive) {} }
         var request = IntoRequest(
             archive: archive.path, prefix: selection.prefix, onlyPrefix: selection.onlyPrefix, rate: rate,
             progressPath: nil)
         (request.existing, request.keepsDatabases, request.isDryRun) = (existing, true, dryRun)
+        request.requiresMatch = false
         let destination = LiveCluster(endpoints: cluster.addresses, security: cluster.security)
-        do { return try await IntoRun(request: request, destination: destination).run() } catch {
+        do { return .restored(try await IntoRun(request: request, destination: destination).run()) } catch {
+            if error.isFileError { return .unreadable(cause: archive.describe(error.sentence)) }
             guard error.exitCode != Exit.failed.rawValue else { throw BackupError(archive.describe(error.sentence)) }
             note("flotilla: \(archive.describe(error.sentence))")
             throw ExitCode(error.exitCode)

@@ -31,17 +31,7 @@ struct BackupVerifyCommand: AsyncParsableCommand {
         let finder = try await BackupFinder(place.value, cluster)
         let found = try finder.newest()
         let location = found.backup.location
-        let result =
-            if let host = found.host { try await finder.run(.verify, on: host, at: location).verdict } else {
-                try location.store(BackupStaging()).verify()
-            }
-        guard let verdict = result else { throw BackupError("the host has sent no result") }
-        if let run = finder.scheduled.first(where: { $0.location == location })?.run, run.damage != verdict.damage {
-            do {
-                try await cluster.makeController().change(
-                    .backup(.readBack(number: run.number, id: nil, damage: verdict.damage)))
-            } catch { note("warning: the schedule has not recorded the result: \(error.message)") }
-        }
+        let verdict = try await finder.verify(found)
         if cluster.format == .json {
             try writeJSON(
                 Output(location: location, bytes: verdict.bytes, consistent: verdict.consistent, damage: verdict.damage)

@@ -14,6 +14,8 @@ package struct IntoRequest: Sendable {
     package var prefix: [UInt8] = []
     /// Only the archive's keys that begin so.
     package var onlyPrefix: [UInt8] = []
+    /// The restore fails if `onlyPrefix` selects no key.
+    package var requiresMatch: Bool = true
     package var selection: ShardSelection = .all
     package var existing = ExistingKeys.overwrite
     /// The prefix goes after the prefix of a key's Redis database. Such a restore has no progress file.
@@ -59,13 +61,18 @@ package struct IntoRequest: Sendable {
 package struct IntoError: Error, Equatable {
     package var exitCode: Int32
     package var sentence: String
+    /// The cause is in the archive or the progress file, not in the cluster.
+    package private(set) var isFileError: Bool = false
 
     init(_ exitCode: Int32, _ sentence: String) {
         self.exitCode = exitCode
         self.sentence = sentence
     }
 
-    init(_ error: EngineError) { self.init(error.exitCode.rawValue, error.sentence) }
+    init(_ error: EngineError, outcome: String? = nil) {
+        self.init(error.exitCode.rawValue, error.sentence + (outcome.map { "; \($0)" } ?? ""))
+        isFileError = true
+    }
 }
 
 /// What a restore has done.
@@ -87,8 +94,6 @@ package struct IntoSummary: Codable, Equatable {
 /// then the first key is written. From then on `progressPath` says how far it is. Puts that were on their way when a run
 /// ended are repeated by the next one; repeated, they leave what they left before.
 package struct IntoRun {
-    package static let noKeysText: String = "holds no key that begins with"
-
     let request: IntoRequest
     let destination: any KeyDestination
     let bar = TerminalBar()
@@ -156,7 +161,7 @@ package struct IntoRun {
         let measure: ArchiveKeys.Measure
         do throws(EngineError) { measure = try keys.measure(keyBytesMax: room, reading) } catch {
             bar.clear()
-            throw IntoError(error.exitCode.rawValue, "\(error.sentence); nothing was written")
+            throw IntoError(error, outcome: "nothing was written")
         }
         bar.clear()
         if let long = measure.firstLong {
@@ -167,10 +172,10 @@ package struct IntoRun {
                     + "\(long.key.count) without it; nothing was written; give a prefix of at most "
                     + "\(Limits.keyBytesMax - measure.longestKey) bytes")
         }
-        if measure.keys == 0, !request.onlyPrefix.isEmpty {
+        if measure.keys == 0, request.requiresMatch, !request.onlyPrefix.isEmpty {
             throw IntoError(
                 Exit.failed.rawValue,
-                "\(request.archive) \(Self.noKeysText) \"\(BytesText.escaped(request.onlyPrefix))\"; nothing "
+                "\(request.archive) holds no key that begins with \"\(BytesText.escaped(request.onlyPrefix))\"; nothing "
                     + "was written")
         }
         let under = request.restoredKey(request.onlyPrefix)
@@ -236,7 +241,7 @@ package struct IntoRun {
                 do throws(EngineError) { record = try keys.next() } catch {
                     bar.clear()
                     try keepProgress(&progress, window)
-                    throw IntoError(error.exitCode.rawValue, "\(error.sentence); \(resumeHint(window))")
+                    throw IntoError(error, outcome: resumeHint(window))
                 }
                 guard let record else {
                     isRead = true
@@ -340,7 +345,7 @@ package struct IntoRun {
     private func resumeHint(_ window: PutWindow) -> String {
         guard !request.isDryRun else { return "nothing was written" }
         return "\(window.answered.keys) keys are restored; repeat the command"
-            + (request.progressPath.map { " to resume (\($0))" } ?? "")
+            + (request.progressPath.map { " to resume (\($0))" } ?? " with the location \(request.archive)")
     }
 
     // MARK: - Errors

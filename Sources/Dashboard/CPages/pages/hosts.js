@@ -21,6 +21,7 @@ export class Hosts {
     this.summary = el("p", { class: "muted", text: "Loading…" });
     this.activities = el("ul", { class: "remarks" });
     this.backup = el("p");
+    this.backupProblem = el("p", { class: "error-text" });
     this.hosts = new Table({ caption: "Hosts", key: (host) => host.id, columns: [
       column("address", "Address", (host) => host.address, { header: true, title: (host) => `ID ${host.id}` }),
       column("status", "Status", (host) => host.status, { mark: (host) => statusMarks[host.status] ?? "warning-text" }),
@@ -43,7 +44,7 @@ export class Hosts {
       key: (row) => `${row.name} ${row.node}`, pageSize: 10, sort: "rate", descending: true });
     const section = (title, body) => el("section", {}, el("h3", { text: title }), body);
     this.details = el("div", { hidden: true }, el("section", {}, this.hosts.element), section("Placement", this.activities),
-      section("Backups", this.backup), section("Replicas", this.replicas.element),
+      section("Backups", el("div", {}, this.backup, this.backupProblem)), section("Replicas", this.replicas.element),
       section("Redis clients", el("div", {}, this.clients, this.commands.element)));
     this.element = el("div", {}, el("h2", { text: "Hosts" }), this.error, this.summary, this.details);
   }
@@ -88,8 +89,8 @@ export class Hosts {
       text(node, line);
       attr(node, "class", waiting ? "warning-text" : null);
     });
-    text(this.backup, backup ? backup.problem ?? backup.summary : "No backups are scheduled.");
-    attr(this.backup, "class", backup?.problem ? "error-text" : null);
+    text(this.backup, backup?.summary ?? "No backups are scheduled.");
+    text(this.backupProblem, backup?.problem ?? "");
   }
 
   close() {}

@@ -50,7 +50,7 @@ package struct BackupWorker {
                     marker: marker, numbers: backups.compactMap { BackupLayout.number(of: $0.location.name) })
             case .verify: return try store.verify()
             case .restoreKeys(let arguments):
-                return try runFlotilla(["backup", "restore", store.openArchive(groups: nil).path] + arguments)
+                return try runFlotilla(["backup", "restore", store.download()] + arguments)
             case .inspect(let groups, let engine): return try inspect(groups, in: store, for: engine)
             case .restore(let restore): return try restore.execute(from: store)
             }
