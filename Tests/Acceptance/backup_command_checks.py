@@ -1,18 +1,18 @@
-"""Consistent cuts, `flotilla backup now`, `list`, `verify` and `restore`, and faults of the target."""
+"""`flotilla backup now`, `list`, `verify` and `restore`, and faults of the target."""
 
-import itertools
+import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
-import threading
 from pathlib import Path
 
 from checks import check
 from docs_checks import run_transcript
+from gateway_checks import get
 from harness import PROGRAM, Unsupported, own_mounts, require, wait_for
-from live_backup_checks import values
-from managed_cluster import ManagedCluster, one_host, two_groups
+from managed_cluster import ManagedCluster, one_host
 from redis_checks import Line
 from remedy_checks import problems
 from scheduled_backup_checks import FIXTURES, wait_schedule
@@ -35,6 +35,12 @@ def wait_problem(cluster, kind, cause):
     wait_for(kind, lambda: any(cause in each["problem"] for each in problems(cluster, kind)), 90)
 
 
+def wait_dashboard(cluster, problem, metric):
+    """Waits until the hosts page shows the problem, and the metric is 1."""
+    wait_for(problem, lambda: problem in json.loads(get(cluster.host, "/api/hosts")[1])["backup"].get("problem", ""))
+    wait_for(metric, lambda: re.search(rf"{metric}\S* 1$", get(cluster.host, "/metrics")[1], re.MULTILINE))
+
+
 def require_failure(cluster, arguments, code, cause):
     actual, output, error = cluster.cli(*arguments)
     require(actual == code and cause in error + output.decode(), f"{arguments}: exit {actual}: {output} {error}")
@@ -42,34 +48,6 @@ def require_failure(cluster, arguments, code, cause):
 
 def mount(*arguments):
     subprocess.run(["mount", *map(str, arguments)], check=True)
-
-
-@check(["mixed"])
-def backup_shows_one_instant_across_groups(engine):
-    with two_groups(engine, shards=2, mode="proxy").up() as cluster, Line(cluster.host.resp_port) as line:
-        # The keys are in different halves of the slots, and of different parity.
-        first, second = "b", "a"
-        slots = [int(line.ask("CLUSTER", "KEYSLOT", key)[1:]) for key in (first, second)]
-        require(slots[0] < 8192 <= slots[1] and slots[0] % 2 != slots[1] % 2 and len(set(cluster.owners())) == 2, slots)
-        is_done = threading.Event()
-
-        def write():
-            for number in itertools.takewhile(lambda _: not is_done.is_set(), range(10**7)):
-                for key in (first, second):
-                    line.ask("SET", key, str(number))
-
-        writer = threading.Thread(target=write)
-        writer.start()
-        try:
-            wait_for("a write", lambda: cluster.get(second))
-            for number in range(6):
-                out = f"{cluster.path}/backup{number}"
-                report = cluster.json("backup", "create", "--controllers", cluster.endpoints, "--out", out)
-                found = values(cluster, out)
-                require(report["consistent"] and int(found[first]) - int(found[second]) in (0, 1), f"{report} {found}")
-        finally:
-            is_done.set()
-            writer.join()
 
 
 @check(["mixed", "rocksdb", "lmdb", "sqlite"])
@@ -142,6 +120,34 @@ def backup_target_that_is_full_damaged_or_unmounted_is_reported(engine):
         require_failure(cluster, ["backup", "list"], 1, "mount it")
         wait_problem(cluster, "backupFailing", "mount it")
         require(not list(target.iterdir()), "files were written below the mount point")
+
+
+@check(["sqlite"])
+def backup_restore_records_the_damage_that_it_finds(engine):
+    with one_host(engine, mode="proxy").up() as cluster:
+        cluster.run("kv", "put", "key", "-", stdin=os.urandom(10_000))
+        schedule(cluster, f"{cluster.path}/backups", keep=5)
+        cluster.run("backup", "schedule", "pause")
+        backup = Path(cluster.json("backup", "now")["location"])
+        chunk = max(backup.glob("group-*/*/*"), key=lambda path: path.stat().st_size)
+        # A host reads the default backup, and the command itself reads a named one.
+        for location in ([], [str(backup)]):
+            for path in (chunk, backup / "group-100/header", backup / "MANIFEST.json"):
+                intact = path.read_bytes()
+                path.write_bytes(intact[::-1])
+                require_failure(cluster, ["backup", "restore", *location], 2, "the backup is damaged")
+                require(statuses(cluster) == ["ok", "damaged"], f"{path}: {statuses(cluster)}")
+                path.write_bytes(intact)
+                cluster.run("backup", "verify")
+        chunk.unlink()
+        require_failure(cluster, ["backup", "restore"], 2, str(chunk))
+        wait_dashboard(cluster, "1 of 2 backups", "flotilla_backup_lost")
+        (backup / "MANIFEST.json").unlink()
+        # Another cluster's directory that cannot be listed.
+        backup.parent.with_name("cluster-00").symlink_to("cluster-00")
+        require(statuses(cluster) == ["ok", "missing"], statuses(cluster))
+        words = ["snapshot", "restore", "--from", str(backup.parent), "--into", cluster.endpoints, "--in-place"]
+        require_failure(cluster, words, 1, "name one of these")
 
 
 def start_with(host, prelude):

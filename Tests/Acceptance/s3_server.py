@@ -30,7 +30,8 @@ def s3_environment(port):
 def s3_request(port, method, path):
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
         try:
-            connection.request(method, path)
+            # moto checks no signature, but refuses anonymous access to an existing object.
+            connection.request(method, path, headers={"Authorization": "AWS test-key-id:unchecked"})
         except ConnectionRefusedError:
             return None
         return connection.getresponse().read().decode()

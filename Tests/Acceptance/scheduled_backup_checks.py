@@ -3,7 +3,9 @@
 import glob
 import json
 import os
+import re
 import shutil
+import socket
 import subprocess
 import threading
 from pathlib import Path
@@ -155,6 +157,29 @@ def scheduled_backups_to_s3_restore_keys_and_users_onto_more_hosts(engine):
         require(new.cli("kv", "get", "key1", "--user", "stranger")[0] == 1, "authentication is off")
 
 
+@check(["lmdb"])
+def backups_in_s3_need_their_seal_and_a_failed_upload_spares_other_files(engine):
+    with strict_s3_server() as bucket, ManagedCluster(engine, hosts=1, shards=2) as cluster:
+        environment = s3_environment(bucket.server_port)
+        cluster.init("--replicas", "1", environment=environment)
+        cluster.run("kv", "put", "key", "value")
+        cluster.run("backup", "schedule", "--every", "5s", "--keep", "99", "--to", "s3://backups/a")
+        wait_schedule(cluster, "a backup", lambda state: state["backups"])
+        location = pause(cluster)[0]["location"]
+        s3_request(bucket.origin, "DELETE", f"{location.removeprefix('s3:/')}/SEAL")
+        wait_schedule(cluster, "the loss", lambda state: [row["location"] for row in state["lost"]] == [location])
+
+        def fail_after_another_write(connection):
+            s3_request(bucket.origin, "PUT", "/backups/b/other")
+            connection.shutdown(socket.SHUT_RDWR)
+
+        bucket.before_chunk = fail_after_another_write
+        words = ["backup", "create", "--controllers", cluster.endpoints, "--out", "s3://backups/b"]
+        code, _, error = cluster.cli(*words, env=environment, timeout=120)
+        objects = re.findall("<Key>(.*?)<", s3_request(bucket.origin, "GET", "/backups?prefix=b/"))
+        require(code == 1 and objects == ["b/other"], f"exit {code}: {objects}: {error}")
+
+
 @check(["sqlite"])
 def scheduled_backups_spare_the_data_disk_and_end_with_their_host(engine):
     own_mounts()
@@ -211,9 +236,18 @@ def scheduled_backups_work_after_restoring_an_earlier_release(engine):
 
 @check(["rocksdb"], waits=True)
 def restore_names_a_host_that_has_stopped(engine):
+    stop_host_during_restore(engine, "group-100-0", "the host is down")
+
+
+@check(["lmdb"], waits=True)
+def restore_names_the_controllers_host_that_has_stopped(engine):
+    stop_host_during_restore(engine, "controller-0", "no node answers")
+
+
+def stop_host_during_restore(engine, replica, cause):
     with ManagedCluster(engine, hosts=2) as cluster:
-        # The only replica of the shard group cannot be restored before its host is killed.
-        obstacles = [Path(host.directory, "restoring-group-100-0") for host in cluster.hosts]
+        # The only replica of the group cannot be restored before its host is killed.
+        obstacles = [Path(host.directory, f"restoring-{replica}") for host in cluster.hosts]
         cluster.start()
         for path in obstacles:
             wait_for("the host's directory", path.with_name("HOST").exists)
@@ -222,13 +256,19 @@ def restore_names_a_host_that_has_stopped(engine):
         with subprocess.Popen(command, env=cluster.environment(), stderr=subprocess.PIPE, text=True) as init:
             try:
                 [host] = wait_for("the restore", lambda: [
-                    host for host in cluster.hosts if "restoring replica group-100-0" in host.log_text()])
-                wait_for("the controller", lambda: cluster.overview()["activities"])
+                    host for host in cluster.hosts if f"restoring replica {replica}" in host.log_text()])
+                if replica.startswith("group"):
+                    wait_for("the controller", lambda: cluster.overview()["activities"])
+                else:
+                    # The second line is a progress message, so the hosts have accepted the request.
+                    require(init.stderr.readline() and init.stderr.readline(), "init has ended")
+                    words = ["backup", "list", "--endpoints", host.address, "--timeout", "2"]
+                    wait_for("the cause", lambda: "Not a directory" in cluster.cli(*words)[2])
                 host.crash()
                 error = init.communicate(timeout=90)[1].splitlines()[-1]
             finally:
                 init.kill()
-        require(init.returncode == 69 and host.address in error and "the host is down" in error, error)
+        require(init.returncode == 69 and host.address in error and cause in error, error)
         for path in obstacles:
             path.unlink()
         host.start()
