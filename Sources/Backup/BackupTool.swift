@@ -68,7 +68,8 @@ package struct BackupTool: Sendable {
             let lines = errors.lines
             let start = lines.lastIndex { !$0.hasPrefix("\t") && !$0.hasPrefix("caused by") }
             throw BackupError(
-                start.map { lines[$0...].joined(separator: " ") } ?? "\(name) exited with code \(code)")
+                start.map { lines[$0...].joined(separator: " ").replacing("\t", with: "") }
+                    ?? "\(name) exited with code \(code)")
         }
         guard !output.isTruncated else { throw BackupError("\(name) listed too many files; give a longer prefix") }
         return output.lines

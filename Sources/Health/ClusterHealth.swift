@@ -58,7 +58,7 @@ package struct ClusterHealth: Sendable {
             let effect = observation.map == nil ? "the groups were not checked" : "the controller is unavailable"
             let remedy =
                 observation.awaitsInit
-                ? "for a new cluster, run `flotilla init`; otherwise start the hosts in --join"
+                ? "for a new cluster, run `flotilla init`; otherwise start or repair the hosts in --join"
                 : "restore the controller, or correct its address"
             add(.controllerUnavailable, "\(effect): \(error)", remedy)
         }

@@ -142,10 +142,13 @@ def backup_restore_records_the_damage_that_it_finds(engine):
         chunk.unlink()
         require_failure(cluster, ["backup", "restore"], 2, str(chunk))
         wait_dashboard(cluster, "1 of 2 backups", "flotilla_backup_lost")
-        (backup / "MANIFEST.json").unlink()
+        newest = Path(cluster.json("backup", "now")["location"])
+        (newest / "MANIFEST.json").unlink()
+        error = cluster.cli("backup", "restore")[2]
+        require("name one of these" in error and str(backup) not in error, error)
         # Another cluster's directory that cannot be listed.
         backup.parent.with_name("cluster-00").symlink_to("cluster-00")
-        require(statuses(cluster) == ["ok", "missing"], statuses(cluster))
+        require(statuses(cluster) == ["ok", "damaged", "missing"], statuses(cluster))
         words = ["snapshot", "restore", "--from", str(backup.parent), "--into", cluster.endpoints, "--in-place"]
         require_failure(cluster, words, 1, "name one of these")
 

@@ -106,12 +106,15 @@ def interrupt_restore(cluster):
         command = ["ps", "-ww", "-o", "args=", "--ppid", str(cluster.host.pid)]
         return b"restoreKeys" in subprocess.run(command, capture_output=True, check=False).stdout
 
-    with subprocess.Popen([PROGRAM, "backup", "restore", "--rate", "0.5"], stderr=subprocess.DEVNULL,
+    with subprocess.Popen([PROGRAM, "backup", "restore", "--rate", "0.5"], stderr=subprocess.PIPE,
                           env=cluster.environment()) as restore:
         try:
             wait_for("the worker", workers)
+            restore.terminate()
+            error = restore.communicate(timeout=30)[1]
         finally:
             restore.kill()
+    require(restore.returncode == 143 and b"with the location s3://" in error, error)
     wait_for("the worker to end", lambda: not workers(), 30)
 
 
@@ -262,8 +265,8 @@ def stop_host_during_restore(engine, replica, cause):
                 else:
                     # The second line is a progress message, so the hosts have accepted the request.
                     require(init.stderr.readline() and init.stderr.readline(), "init has ended")
-                    words = ["backup", "list", "--endpoints", host.address, "--timeout", "2"]
-                    wait_for("the cause", lambda: "Not a directory" in cluster.cli(*words)[2])
+                    words = ["health", "--endpoints", host.address, "--timeout", "2"]
+                    wait_for("the cause", lambda: b"Not a directory" in cluster.cli(*words)[1])
                 host.crash()
                 error = init.communicate(timeout=90)[1].splitlines()[-1]
             finally:

@@ -33,7 +33,7 @@ public struct Archive: Sendable {
         }
         let bytes = try readFile(place, limit: 64 << 20)
         guard fileExists("\(path)/\(Self.sealName)") else {
-            throw .corruption(place: "\(path) has no \(Self.sealName): it was never finished; make it again")
+            throw .corruption(place: "\(path) has no \(Self.sealName): it was never finished, or has lost that file")
         }
         let seal = ArchiveSeal(of: bytes)
         guard try readFile("\(path)/\(Self.sealName)", limit: 4096) == seal.bytes else {

@@ -136,6 +136,9 @@ package final class Gateway: Sendable {
     /// The error that sends a caller to the controller's leader, or says why there is none.
     package func redirect() async -> KvError { await locator.redirect() }
 
+    /// Until the controller has started once, only its host can report why it fails.
+    package func setControllerProblem(_ problem: String?) { state.controllerProblem.withLock { $0 = problem } }
+
     /// Finishes the requests in flight. Call it before the host's replicas stop.
     package func stop() async {
         let http = http.withLock { $0 }

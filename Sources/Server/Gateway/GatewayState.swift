@@ -31,6 +31,7 @@ final class GatewayState: GatewayPeer, RedisBackend {
     let version: Mutex<ClusterVersion> = Mutex(ClusterFeature.managedHosts.version)
     /// The host belongs to a cluster, which may have no ID yet.
     private let isInitialized: Atomic<Bool> = Atomic(false)
+    let controllerProblem: Mutex<String?> = Mutex(nil)
     let replicaCheck: Mutex<Gateway.ReplicaCheck?> = Mutex(nil)
     let areReplicasReady: Atomic<Bool> = Atomic(false)
     private let shared: Shared = Shared()
@@ -63,6 +64,9 @@ final class GatewayState: GatewayPeer, RedisBackend {
 
     var refusal: KvError? {
         guard shared.cluster.withLock({ $0 == nil }) else { return nil }
+        if let problem = controllerProblem.withLock({ $0 }) {
+            return KvError(.unavailable, "the controller's replica on \(address) has failed: \(problem)")
+        }
         if isInitialized.load(ordering: .relaxed) { return Self.starting }
         return KvError(.unavailable, "the host at \(address) is not initialized; run `flotilla init`, or check --join")
     }

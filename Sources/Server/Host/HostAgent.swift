@@ -87,15 +87,7 @@ package actor HostAgent {
         }
     }
 
-    func redirect() async -> KvError {
-        // No controller can report the failure of its own first replica.
-        if let first = registry?[group: .controller]?.replicas.first, [.initial, .restoring].contains(first.state),
-            let problem = replicas[first.name]?.report.problem
-        {
-            return KvError(.unavailable, problem)
-        }
-        return await gateway?.redirect() ?? KvError(.unavailable, "the host is starting")
-    }
+    func redirect() async -> KvError { await gateway?.redirect() ?? KvError(.unavailable, "the host is starting") }
 
     func follow(_ stored: HostRegistry) {
         directory.contents.registry = stored
@@ -161,6 +153,8 @@ package actor HostAgent {
                 log.warning("the cluster no longer uses \(process.path); delete it if you do not need its data")
             }
         }
+        let controller = assigned.first { $0.gid == .controller }
+        gateway?.setControllerProblem(controller.flatMap { replicas[$0.name]?.report.problem })
         save()
     }
 

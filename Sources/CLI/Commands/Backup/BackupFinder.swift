@@ -128,9 +128,12 @@ struct BackupFinder {
         }
         guard let chosen else { throw BackupError("there is no backup at \(location)") }
         guard let newest = found.first(where: { $0.backup.location == chosen && $0.backup.hasFiles }) else {
-            let choices = BackupLayout.choices(among: found.filter(\.backup.hasFiles).map(\.backup.location))
+            let damaged = Set(scheduled.filter { $0.run.damage != nil }.map(\.location))
+            let present = found.filter(\.backup.hasFiles).map(\.backup.location)
+            let choices = BackupLayout.choices(among: present.filter { !damaged.contains($0) })
             throw BackupError(
-                "no running host finds the backup \(chosen)" + (choices.map { "; name one of these: \($0)" } ?? ""))
+                "no running host finds the backup \(chosen) with its MANIFEST.json and SEAL"
+                    + (choices.map { "; name one of these: \($0)" } ?? ""))
         }
         return newest
     }

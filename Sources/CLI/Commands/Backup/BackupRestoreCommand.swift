@@ -105,14 +105,21 @@ struct BackupRestoreCommand: AsyncParsableCommand {
 
     private func restore(_ found: BackupFinder.Found, _ finder: BackupFinder) async throws -> Outcome {
         guard let host = found.host else { return try await restore(found.backup.location) }
+        let advice =
+            dryRun
+            ? "nothing was written"
+            : "some keys may be restored, so repeat the command with the location \(found.backup.location)"
+        // The host stops when the connection closes.
+        let signals = SignalWatch { number in
+            note("flotilla: interrupted; \(advice)")
+            Self.exit(withError: ExitCode(128 + number))
+        }
+        defer { signals.end() }
         do {
             let json = try await finder.run(.restore(selection), on: host, at: found.backup.location).restored ?? ""
             return try JSONDecoder().decode(Outcome.self, from: Data(json.utf8))
         } catch let error as ClientError where error.code == .unavailable && !dryRun {
-            throw ClientError(
-                .outcomeUnknown,
-                "\(error.message); some keys may be restored, so repeat the command with the location "
-                    + found.backup.location.description)
+            throw ClientError(.outcomeUnknown, "\(error.message); \(advice)")
         }
     }
 

@@ -97,7 +97,7 @@ struct InitCommand: AsyncParsableCommand {
             else { throw error }
             throw ClientError(
                 .unavailable,
-                "the controller does not respond on its first host, \(host): \(problem); start or repair that host"
+                "\(problem); start or repair \(host), which has the controller's first replica"
                     + (from == nil ? "" : ", or repeat `init --from` on empty directories"))
         }
     }

@@ -266,9 +266,7 @@ package struct IntoRun {
             case .failed(let error):
                 let advice = error.mayPass ? patience.failed(at: clock()) : .giveUp
                 if advice == .tryAgainAndSay {
-                    tell(
-                        "flotilla: \(error.sentence); trying again, for \(Self.seconds(request.patience)) seconds at most "
-                            + "(--timeout)")
+                    tell(retryNote(error))
                 }
                 guard advice == .giveUp else { break }
                 bar.clear()
@@ -367,14 +365,16 @@ package struct IntoRun {
                 switch error.mayPass ? patience.failed(at: clock()) : .giveUp {
                 case .giveUp: throw IntoError(Self.exitCode(error), "\(error.sentence); nothing was written")
                 case .tryAgainAndSay:
-                    say(
-                        "flotilla: \(error.sentence); trying again, for \(Self.seconds(request.patience)) seconds at most "
-                            + "(--timeout)")
+                    say(retryNote(error))
                 case .tryAgain: break
                 }
                 try? await Task.sleep(for: request.pause)
             }
         }
+    }
+
+    private func retryNote(_ error: DestinationError) -> String {
+        "flotilla: \(error.sentence); trying again, for \(Self.seconds(request.patience)) seconds at most"
     }
 
     private static func exitCode(_ error: DestinationError) -> Int32 {

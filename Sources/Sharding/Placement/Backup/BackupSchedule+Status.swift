@@ -86,7 +86,7 @@ extension HostRegistry {
             .failing, backup.problem(now: now),
             remedy: isReplacing
                 ? "a new backup starts by itself; check the target's storage, and see `flotilla backup schedule`"
-                : "give every host free disk space and write access to the backup target, or choose another "
+                : "check that the backup target is reachable, writable by every host and not full, or choose another "
                     + "target with `flotilla backup schedule --to DIR`")
         let checks = (backup.checks ?? []).filter { !isReplaced($0.host) }
         for check in checks {
@@ -101,7 +101,7 @@ extension HostRegistry {
             .lost, lost == 0 ? nil : "\(lost) of \(backup.backups.count) backups are missing or damaged",
             remedy:
                 "`flotilla backup list` shows them; put their files back and run `flotilla backup verify LOCATION`, "
-                + "or let them expire")
+                + "or let them expire; a missing backup counts again within a minute of its return")
         add(
             .inconsistent, backup.usable.last?.inconsistency.map { "the newest backup is not a consistent cut: \($0)" },
             remedy: "run `flotilla backup now` when the cluster is less busy")
