@@ -44,7 +44,8 @@ extension World {
         let old = managed.machines.filter { $0.report.zone == zone && !$0.isDestroyed }
         managed.changes += old.map { .drain(host: $0.report.id) }
         addHost(zone: zone).smallDisk = disk
-        queue.schedule(.hosts { $0.addHost(zone: zone) }, at: largeHostTime)
+        // One host has too few ports for the replicas of a large zone.
+        for _ in 0...old.count / 16 { queue.schedule(.hosts { $0.addHost(zone: zone) }, at: largeHostTime) }
     }
 
     /// Returns the host's free bytes, and stalls its replicas if there are none.
