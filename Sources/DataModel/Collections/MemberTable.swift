@@ -15,6 +15,10 @@ class MemberTable: Container {
     /// A larger collection is not relocated. Its tombstones are spread over more members.
     private static let relocatedMax: (members: Int, bytes: Int) = (4_096, 256 << 10)
 
+    private static var digestCollision: CommandRefusal {
+        CommandRefusal(message: "the member has the same 128-bit digest as another one; choose another name")
+    }
+
     /// Rows deleted under the current ID. It starts below 0 after a costly relocation, which delays the next one.
     private(set) var deletions: Int = 0
     /// Rows that this command has inserted.
@@ -75,9 +79,7 @@ class MemberTable: Container {
     final func update(_ member: [UInt8], _ change: ([UInt8]?) throws -> [UInt8]?) throws -> [UInt8]? {
         let suffix: [UInt8] = KeyRows.key(Self.kind, digest(member))
         let old: Entry? = try row(suffix).map(decode)
-        guard old == nil || old?.member == member else {
-            throw CommandRefusal(message: "the member has the same 128-bit digest as another one; choose another name")
-        }
+        guard old == nil || old?.member == member else { throw Self.digestCollision }
         let new: [UInt8]? = try change(old?.payload)
         guard new != old?.payload else { return new }
         try setRow(
@@ -97,6 +99,26 @@ class MemberTable: Container {
     @discardableResult
     final func insert(_ member: [UInt8], _ payload: [UInt8] = []) throws -> Bool {
         try update(member) { _ in payload } == nil
+    }
+
+    /// `insert` for a member that is known to be absent. It has the same rows and charges, and allocates only the row.
+    final func insertAbsent(_ member: [UInt8], score: Double? = nil) throws {
+        guard !prefix.isEmpty else {
+            try insert(member, score?.sortable ?? [])
+            return
+        }
+        var key = ByteWriter(reserving: prefix.count + 17)
+        key.bytes += prefix
+        key.byte(Self.kind)
+        withDigest(of: member) { key.bytes += $0 }
+        guard try elements.get(key.bytes) == nil else { throw Self.digestCollision }
+        var row = ByteWriter(reserving: member.count + 12)
+        row.blob(member)
+        if let score { row.append(sortable: score) }
+        try Self.checkElementSize(row.bytes.count)
+        try elements.set(key.bytes, row.bytes)
+        (count, isChanged) = (count + 1, true)
+        countRows(inserted: true, deleted: false)
     }
 
     @discardableResult

@@ -11,6 +11,8 @@ final class ElementRows {
     let budget: RequestBudget
     private var writes: RowMap<[UInt8]?> = RowMap()
     private var created: [[UInt8]] = []
+    /// The IDs of the created collections are consecutive.
+    private var firstCreatedID: UInt64 = 0
     private var emptied: Set<[UInt8]> = []
     /// The prefixes of the collections that `RowView` maintains at the end of the transaction, with their new members.
     var dueForMaintenance: [[UInt8]: Int] = [:]
@@ -25,9 +27,16 @@ final class ElementRows {
     func retain(_ bytes: Int) throws { try budget.charge(memory: bytes) }
 
     func get(_ key: [UInt8]) throws -> [UInt8]? {
-        let value: [UInt8]? = if let written = writes[key] { written } else { try source.row(key) }
+        let value: [UInt8]? =
+            if let written = writes[key] { written } else if isCreated(key) { nil } else { try source.row(key) }
         try charge(key.count + (value?.count ?? 0))
         return value
+    }
+
+    /// Whether the key belongs to a collection that this transaction has created, of which the source has no rows.
+    private func isCreated(_ key: [UInt8]) -> Bool {
+        guard !created.isEmpty, key.count > 8, key[0] == KeyRows.element else { return false }
+        return key.dropFirst().leadingNumber &- firstCreatedID < UInt64(created.count)
     }
 
     func set(_ key: [UInt8], _ value: [UInt8]?) throws {
@@ -48,7 +57,9 @@ final class ElementRows {
     }
 
     private func merged(from lower: [UInt8], to upper: [UInt8], reverse: Bool, keysOnly: Bool) throws -> RowScan {
-        let stored: RowScan = try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
+        let stored: RowScan =
+            isCreated(lower) && upper.starts(with: lower.prefix(9))
+            ? { nil } : try source.rows(from: lower, to: upper, reverse: reverse, keysOnly: keysOnly)
         let written = writes.keys(from: lower, to: upper)
         guard !written.isEmpty else { return stored }
         let charged: RowScan = { [budget] in
@@ -69,6 +80,7 @@ final class ElementRows {
     func allocate() throws -> [UInt8] {
         let id: [UInt8] = bigEndianBytes((try get([KeyRows.lastCollection])?.leadingNumber ?? 0) &+ 1)
         try set([KeyRows.lastCollection], id)
+        if created.isEmpty { firstCreatedID = id.leadingNumber }
         created.append([KeyRows.element] + id)
         return [KeyRows.element] + id
     }
@@ -99,7 +111,7 @@ final class ElementRows {
                 }
             }
         }
-        return writes.keys.map { ($0, writes[$0] ?? nil) }
+        return writes.rows
     }
 
     private func fewKeys(at prefix: [UInt8]) throws -> [[UInt8]]? {

@@ -32,12 +32,15 @@ extension Double {
 }
 
 /// A 128-bit FNV-1a hash with mixed output. It is part of the storage format, and is not cryptographic.
-func digest(_ bytes: [UInt8]) -> [UInt8] {
+func digest(_ bytes: [UInt8]) -> [UInt8] { withDigest(of: bytes) { Array($0) } }
+
+/// Lends the `digest` without allocating.
+func withDigest<Result>(of bytes: [UInt8], _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
     var state: UInt128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d
     for byte in bytes { state = (state ^ UInt128(byte)) &* 0x100_0000_0000_0000_0000_013b }
     let low: UInt64 = UInt64(truncatingIfNeeded: state)
     let high: UInt64 = mix(UInt64(truncatingIfNeeded: state >> 64) ^ mix(low))
-    return withUnsafeBytes(of: (high.bigEndian, low.bigEndian)) { Array($0) }
+    return withUnsafeBytes(of: (high.bigEndian, low.bigEndian), body)
 }
 
 /// The output function of SplitMix64.

@@ -1,3 +1,4 @@
+internal import Bytes
 internal import Keyspace
 
 /// Unions, intersections and differences of sets and sorted sets.
@@ -43,7 +44,10 @@ struct SetAlgebra {
     private static func setCommands(_ operation: Operation) -> [CommandSpec] {
         @Sendable func members(_ call: Call) throws -> [[UInt8]] {
             let sets: [SetValue] = try call.rest().map { try call.open($0) }
-            return sets[0].ordered(try SetAlgebra(operation, sets).result().map { ($0.member, []) }).map { $0.member }
+            let members = try SetAlgebra(operation, sets).collect().members
+            return sets[0].ordered(members.sorted(members.keys.indices).map { (members.keys[$0], []) }).map {
+                $0.member
+            }
         }
         return [
             CommandSpec("s\(operation.rawValue)", -2, .v3, .read, keys: .all, "Returns the \(operation.noun) of sets.")
@@ -55,7 +59,7 @@ struct SetAlgebra {
             ) { call in
                 let (key, members): ([UInt8], [[UInt8]]) = (try call.next(), try members(call))
                 let target: SetValue = try call.replace(key)
-                for member in members { try target.insert(member) }
+                for member in members { try target.insertAbsent(member) }
                 return .integer(members.count)
             },
         ]
@@ -162,11 +166,24 @@ struct SetAlgebra {
     }
 
     private func result() throws -> [ScoredMember] {
-        var scores: [[UInt8]: Double] = [:]
+        let (members, scores) = try collect()
+        return members.sorted(scores.indices) { scores[$0].sortableBits }.map {
+            ScoredMember(member: members.keys[$0], score: scores[$0])
+        }
+    }
+
+    /// The members of the result, and the score for each position.
+    private func collect() throws -> (members: KeyTable, scores: [Double]) {
+        var (members, scores) = (KeyTable(), [Double]())
+        let elements = inputs[0].table.elements
         func add(_ entry: ScoredMember) throws -> Bool {
-            let old: Double? = scores[entry.member]
-            if old == nil { try inputs[0].table.elements.retain(entry.member.count) }
-            scores[entry.member] = old.map { combine($0, entry.score) } ?? entry.score
+            let (position, isNew) = members.insert(entry.member)
+            if isNew {
+                try elements.retain(entry.member.count)
+                scores.append(entry.score)
+            } else {
+                scores[position] = combine(scores[position], entry.score)
+            }
             return true
         }
         if operation == .union {
@@ -178,6 +195,6 @@ struct SetAlgebra {
         } else {
             try filter(add)
         }
-        return scores.map { ScoredMember(member: $0.key, score: $0.value) }.sorted()
+        return (members, scores)
     }
 }

@@ -29,3 +29,21 @@ extension FixedWidthInteger {
         return overflows ? .max : sum
     }
 }
+
+/// Negative if `left` sorts before `right`, 0 if they are equal, and otherwise positive.
+@inlinable package func compareBytes(_ left: [UInt8], _ right: [UInt8]) -> Int {
+    left.withUnsafeBytes { left in
+        right.withUnsafeBytes { right in
+            let common = min(left.count, right.count)
+            var offset = 0
+            while offset + 8 <= common,
+                left.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+                    == right.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+            {
+                offset += 8
+            }
+            while offset < common, left[offset] == right[offset] { offset += 1 }
+            return offset < common ? Int(left[offset]) - Int(right[offset]) : left.count - right.count
+        }
+    }
+}

@@ -21,7 +21,7 @@ extension SortedSetValue {
         }
         clearForRebuild()
         ranks = RankTree()
-        for entry in kept { try updateScore(of: entry.member) { _ in entry.score } }
+        try fill(with: kept)
         return true
     }
 }

@@ -17,11 +17,19 @@ struct ScoredMember: Comparable {
 
 extension Double {
     /// Eight bytes that sort like the number. Both zeros have the same encoding.
-    var sortable: [UInt8] { bigEndianBytes(self < 0 ? ~bitPattern : bitPattern | 1 << 63) }
+    var sortable: [UInt8] { bigEndianBytes(sortableBits) }
+
+    var sortableBits: UInt64 { self < 0 ? ~bitPattern : bitPattern | 1 << 63 }
 
     init(sortable bytes: some Collection<UInt8>) {
         let bits: UInt64 = bytes.leadingNumber
         self.init(bitPattern: bits >> 63 == 1 ? bits ^ 1 << 63 : ~bits)
+    }
+}
+
+extension ByteWriter {
+    mutating func append(sortable score: Double) {
+        withUnsafeBytes(of: score.sortableBits.bigEndian) { bytes += $0 }
     }
 }
 
@@ -133,8 +141,28 @@ final class SortedSetValue: MemberTable {
 
     static func store(_ members: [ScoredMember], at key: [UInt8], _ call: Call) throws -> Reply {
         let target: SortedSetValue = try call.replace(key)
-        for entry in members { try target.updateScore(of: entry.member) { _ in entry.score } }
+        try target.fill(with: members)
         return .integer(members.count)
+    }
+
+    /// Adds distinct members to an empty set, with the same rows and charges as `updateScore` for each.
+    func fill(with members: [ScoredMember]) throws {
+        var (first, last) = ([UInt8](), [UInt8]())
+        for entry in members {
+            try insertAbsent(entry.member, score: entry.score)
+            let isLong = entry.member.count > Self.inlineBytes
+            var key = ByteWriter(reserving: prefix.count + 9 + (isLong ? Self.inlineBytes + 16 : entry.member.count))
+            key.bytes += prefix
+            key.byte(Self.indexStart[0])
+            key.append(sortable: entry.score)
+            key.bytes += entry.member.prefix(Self.inlineBytes)
+            if isLong { key.bytes += digest(entry.member) }
+            try elements.set(key.bytes, isLong ? Array(entry.member.dropFirst(Self.inlineBytes)) : [])
+            if first.isEmpty || compareBytes(key.bytes, first) < 0 { first = key.bytes }
+            if compareBytes(last, key.bytes) < 0 { last = key.bytes }
+        }
+        lowest = Array(first.dropFirst(prefix.count).prefix(Self.boundBytes))
+        highest = Array(last.dropFirst(prefix.count).prefix(Self.boundBytes))
     }
 
     // MARK: - The score index
