@@ -1,15 +1,24 @@
 package import Client
 package import Keyspace
 
+package struct BenchWrite: Sendable {
+    /// Longer than any run, so that no key expires.
+    static let ttlSeconds: Int = 86_400
+
+    var key: [UInt8]
+    var value: [UInt8]
+    var hasTTL: Bool = false
+}
+
 /// A store that `ClusterBench` can drive.
 package protocol BenchTarget: Sendable {
     /// A linearizable read. Returns whether the key exists.
     func get(_ key: [UInt8], caller: Int) async throws -> Bool
-    func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws
+    func put(_ write: BenchWrite, caller: Int) async throws
     /// Reads keys and values in order. Returns whether there were any.
     func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool
     /// Writes the keys in one transaction if the store can.
-    func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws
+    func load(_ writes: [BenchWrite], caller: Int) async throws
     /// Passes on the values of each response. The first one confirms the start.
     func watch(_ target: WatchTarget, receive: ([ArraySlice<UInt8>]) -> Void) async throws
 }
@@ -22,7 +31,10 @@ package struct FlotillaTarget: BenchTarget {
 
     package func get(_ key: [UInt8], caller: Int) async throws -> Bool { try await client.get(key) != nil }
 
-    package func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws { try await client.put(key, value) }
+    package func put(_ write: BenchWrite, caller: Int) async throws {
+        guard write.hasTTL else { return try await client.put(write.key, write.value) }
+        try await client.put(write.key, write.value, for: .seconds(BenchWrite.ttlSeconds))
+    }
 
     package func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool {
         try await !client.scan(start: start, end: end, limit: limit).isEmpty
@@ -32,12 +44,14 @@ package struct FlotillaTarget: BenchTarget {
         for try await update in client.watch(target) { receive(update.events.map { $0.value[...] }) }
     }
 
-    package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {
-        guard Slot.isFixed(byPrefix: pairs[0].key) else {
+    package func load(_ writes: [BenchWrite], caller: Int) async throws {
+        guard Slot.isFixed(byPrefix: writes[0].key) else {
             return try await withThrowingDiscardingTaskGroup { group in
-                for pair in pairs { group.addTask { try await client.put(pair.key, pair.value) } }
+                for write in writes { group.addTask { try await put(write, caller: caller) } }
             }
         }
-        _ = try await client.transact(KvTransaction(pairs.map { KeyStep($0.key, .set(value: $0.value)) }))
+        let ttl = KeyLifetime.lasts(UInt64(BenchWrite.ttlSeconds) * 1_000)
+        let steps = writes.map { KeyStep($0.key, .set(value: $0.value, $0.hasTTL ? ttl : .endless)) }
+        _ = try await client.transact(KvTransaction(steps))
     }
 }

@@ -35,6 +35,8 @@ public struct ClusterBench: Sendable {
     package var usesDataSet: Bool = false
     /// Otherwise consecutive keys of the data set lie in different shards.
     package var usesHashTags: Bool = true
+    /// Keys whose number is a multiple of this are written with a TTL.
+    package var ttlInterval: Int?
     package var seed: UInt64 = 0
     package var reportsHistogram: Bool = false
 
@@ -165,7 +167,7 @@ public struct ClusterBench: Sendable {
                 group.addTask {
                     let value = [UInt8](repeating: UInt8(ascii: "v"), count: valueBytes)
                     for key in stride(from: worker, to: keys, by: 64) {
-                        try? await client.put(self.key(key), value, caller: worker)
+                        try? await client.put(self.write(key, value), caller: worker)
                     }
                 }
             }
@@ -174,6 +176,10 @@ public struct ClusterBench: Sendable {
 
     func key(_ number: Int) -> [UInt8] {
         usesDataSet ? Workload.key(number, hasTag: usesHashTags) : Array("bench:\(number)".utf8)
+    }
+
+    private func write(_ number: Int, _ value: [UInt8]) -> BenchWrite {
+        BenchWrite(key: key(number), value: value, hasTTL: ttlInterval.map(number.isMultiple(of:)) ?? false)
     }
 
     private func drive(
@@ -229,7 +235,7 @@ public struct ClusterBench: Sendable {
             do {
                 if work == .load {
                     let keys: Range<Int> = (turn * keysPerBatch..<keySpace).prefix(keysPerBatch)
-                    try await client.load(keys.map { (key($0), workload.value(bytes: valueBytes)) }, caller: number)
+                    try await client.load(keys.map { write($0, workload.value(bytes: valueBytes)) }, caller: number)
                     operations = keys.count
                 } else {
                     try await perform(workload.next(), on: client, caller: number) {
@@ -254,16 +260,17 @@ public struct ClusterBench: Sendable {
         var isFound: Bool = true
         switch operation {
         case .get(let number): isFound = try await target.get(key(number), caller: caller)
-        case .put(let number): try await target.put(key(number), value(), caller: caller)
+        case .put(let number): try await target.put(write(number, value()), caller: caller)
         case .readModifyWrite(let number):
             isFound = try await target.get(key(number), caller: caller)
-            try await target.put(key(number), value(), caller: caller)
+            try await target.put(write(number, value()), caller: caller)
         case .scan(let numbers):
             // Without an end, etcd would count all later keys.
             isFound = try await target.scan(
                 from: key(numbers.lowerBound), to: key(numbers.upperBound), limit: numbers.count, caller: caller)
         case .insert(let number, let suffix):
-            try await target.put(key(number) + Array(":\(suffix)".utf8), value(), caller: caller)
+            try await target.put(
+                BenchWrite(key: key(number) + Array(":\(suffix)".utf8), value: value()), caller: caller)
         }
         if !isFound, usesDataSet { throw MissingKey() }
     }

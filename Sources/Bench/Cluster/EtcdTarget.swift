@@ -4,71 +4,54 @@ package import Keyspace
 
 /// etcd's v3 services, over the HTTP/2 stack of Flotilla's own client. Field numbers are those of `etcdserverpb`.
 package struct EtcdTarget: BenchTarget {
-    private let connections: [UnaryClient]
+    private let connections: UnaryConnections
     private let watches: UnaryClient
+    /// The ID of the lease that all keys with a TTL share.
+    private let lease: Int = Int.random(in: 1...Int.max)
 
-    package init(_ address: Address, connections count: Int) {
-        connections = (0..<count).map { _ in UnaryClient(address, service: "etcdserverpb.KV") }
-        watches = UnaryClient(address, service: "etcdserverpb.Watch")
+    /// - Parameter grantsLease: required for writes with a TTL.
+    package init(_ addresses: [Address], connections count: Int, grantsLease: Bool) async throws {
+        connections = UnaryConnections(addresses, service: "etcdserverpb.KV", perAddress: count)
+        watches = UnaryClient(addresses[0], service: "etcdserverpb.Watch")
+        guard grantsLease else { return }
+        let request = Protobuf.field(1, varint: BenchWrite.ttlSeconds) + Protobuf.field(2, varint: lease)
+        _ = try await UnaryClient(addresses[0], service: "etcdserverpb.Lease").call("LeaseGrant", request)
     }
 
     package func get(_ key: [UInt8], caller: Int) async throws -> Bool {
-        try Self.hasPairs(await call("Range", Self.field(1, key), caller))
+        try Self.hasPairs(await connections.call("Range", Protobuf.field(1, key), caller: caller))
     }
 
-    package func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws {
-        _ = try await call("Put", Self.field(1, key) + Self.field(2, value), caller)
+    package func put(_ write: BenchWrite, caller: Int) async throws {
+        _ = try await connections.call("Put", putRequest(write), caller: caller)
     }
 
     package func scan(from start: [UInt8], to end: [UInt8], limit: Int, caller: Int) async throws -> Bool {
-        var request: ByteWriter = ByteWriter()
-        request.bytes = Self.field(1, start) + Self.field(2, end) + [3 << 3]
-        request.varint(limit)
-        return try Self.hasPairs(await call("Range", request.bytes, caller))
+        let request = Protobuf.field(1, start) + Protobuf.field(2, end) + Protobuf.field(3, varint: limit)
+        return try Self.hasPairs(await connections.call("Range", request, caller: caller))
     }
 
-    package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {
+    package func load(_ writes: [BenchWrite], caller: Int) async throws {
         // TxnRequest.success holds a RequestOp.request_put for each key.
-        let request: [UInt8] = pairs.flatMap {
-            Self.field(2, Self.field(2, Self.field(1, $0.key) + Self.field(2, $0.value)))
-        }
-        _ = try await call("Txn", request, caller)
+        let request = writes.flatMap { Protobuf.field(2, Protobuf.field(2, putRequest($0))) }
+        _ = try await connections.call("Txn", request, caller: caller)
     }
 
     package func watch(_ target: WatchTarget, receive: ([ArraySlice<UInt8>]) -> Void) async throws {
         let end = target.isPrefix ? successor(ofPrefix: target.bytes) ?? [0] : []
-        try await watches.stream("Watch", Self.field(1, Self.field(1, target.bytes) + Self.field(2, end))) { response in
+        let request = Protobuf.field(1, Protobuf.field(1, target.bytes) + Protobuf.field(2, end))
+        try await watches.stream("Watch", request) { response in
             // WatchResponse.events, Event.kv and KeyValue.value.
             receive(
                 try [11, 2, 5].reduce([response[...]]) { messages, number in
-                    try messages.flatMap { try Self.fields(number, in: $0) }
+                    try messages.flatMap { try Protobuf.fields(number, in: $0) }
                 })
         }
     }
 
-    /// etcd's watch responses have only varints and length-delimited fields.
-    private static func fields(_ number: UInt64, in message: ArraySlice<UInt8>) throws -> [ArraySlice<UInt8>] {
-        var (reader, found) = (ByteReader(message, place: "etcd's response"), [ArraySlice<UInt8>]())
-        while !reader.isAtEnd {
-            let tag = try reader.varint()
-            if tag & 7 == 0 {
-                _ = try reader.varint()
-            } else if case let value = try reader.borrowedBlob(), tag >> 3 == number {
-                found.append(value)
-            }
-        }
-        return found
-    }
-
-    private func call(_ method: String, _ request: [UInt8], _ caller: Int) async throws -> [UInt8] {
-        try await connections[caller % connections.count].call(method, request)
-    }
-
-    private static func field(_ number: UInt8, _ value: [UInt8]) -> [UInt8] {
-        var writer: ByteWriter = ByteWriter(reserving: value.count + 8)
-        writer.byte(number << 3 | 2)
-        writer.blob(value)
-        return writer.bytes
+    private func putRequest(_ write: BenchWrite) -> [UInt8] {
+        let request = Protobuf.field(1, write.key) + Protobuf.field(2, write.value)
+        return write.hasTTL ? request + Protobuf.field(3, varint: lease) : request
     }
 
     /// An empty RangeResponse has only its header.

@@ -78,10 +78,10 @@ package final class WatchBench: BenchTarget {
         }
     }
 
-    package func put(_ key: [UInt8], _ value: [UInt8], caller: Int) async throws {
-        var stamped = value
-        stamped.withUnsafeMutableBytes { $0.storeBytes(of: microseconds.bigEndian, as: UInt64.self) }
-        try await store.put(key, stamped, caller: caller)
+    package func put(_ write: BenchWrite, caller: Int) async throws {
+        var stamped = write
+        stamped.value.withUnsafeMutableBytes { $0.storeBytes(of: microseconds.bigEndian, as: UInt64.self) }
+        try await store.put(stamped, caller: caller)
     }
 
     package func get(_ key: [UInt8], caller: Int) async throws -> Bool { try await store.get(key, caller: caller) }
@@ -90,8 +90,8 @@ package final class WatchBench: BenchTarget {
         try await store.scan(from: start, to: end, limit: limit, caller: caller)
     }
 
-    package func load(_ pairs: [(key: [UInt8], value: [UInt8])], caller: Int) async throws {
-        try await store.load(pairs, caller: caller)
+    package func load(_ writes: [BenchWrite], caller: Int) async throws {
+        try await store.load(writes, caller: caller)
     }
 
     package func watch(_ target: WatchTarget, receive: ([ArraySlice<UInt8>]) -> Void) async throws {

@@ -31,7 +31,11 @@ struct BenchVerb: AsyncParsableCommand {
         var loaded: Bool = false
         @Flag(help: "Load and use keys without hash tags, so that every scan spans all shards.")
         var untagged: Bool = false
-        @Option(help: "Benchmark the etcd member at HOST:PORT instead, over plaintext gRPC.") var etcd: String?
+        @Option(help: "Write every Nth key with a TTL of one day; N is at least 1.") var ttlEvery: Int?
+        @Flag(help: "Send gets and puts as unary calls over plaintext gRPC, with the clients spread over --endpoints.")
+        var unary: Bool = false
+        @Option(help: "Benchmark etcd instead, over plaintext gRPC, with the clients spread over HOST:PORT,…")
+        var etcd: String?
         @Option(help: "Selects the sequence of keys and operations.") var seed: UInt64 = 0
         @Option(help: "Concurrent clients, 1 to 1024. A list such as 1,16,64 gives one row each.") var clients = "16"
         @Option(help: "Value size in bytes, 1 to 8388608.") var valueSize = 256
@@ -59,7 +63,8 @@ struct BenchVerb: AsyncParsableCommand {
                 throw ValidationError(
                     "--work takes one of \(ClusterBench.Work.allCases.map(\.rawValue).joined(separator: ", ")).")
             }
-            if let etcd { try requireAddress(etcd, "--etcd") }
+            if let etcd { _ = try addressList(etcd, "--etcd") }
+            if let ttlEvery { try require("--ttl-every", ttlEvery, atLeast: 1) }
             let numbers = clients.split(separator: ",").map { Int($0) ?? 0 }
             if numbers.isEmpty || numbers.contains(where: { !(1...1024).contains($0) }) {
                 throw ValidationError(
@@ -83,14 +88,19 @@ struct BenchVerb: AsyncParsableCommand {
         func run() async throws {
             // Each of at most 1,024 callers uses one stream.
             let connections: Int = min(streams, 1_024)
-            if let address = etcd.flatMap({ Address(toCall: $0) }) {
-                return try await print(measure(EtcdTarget(address, connections: connections), servers: []))
+            if let etcd {
+                let members = try addressList(etcd, "--etcd").compactMap { Address(toCall: $0) }
+                let target = try await EtcdTarget(members, connections: connections, grantsLease: ttlEvery != nil)
+                return try await print(measure(target, servers: []))
             }
             let client = cluster.makeClient(streamsPerNode: connections)
             let controller = cluster.makeController()
             let config = try await report { () throws(ClientError) in try await controller.query() }
             let servers = findServerPIDs(Set(config.map.groups.values.flatMap(\.addresses)))
-            let results: [ClusterBench.Result] = try await measure(FlotillaTarget(client), servers: servers)
+            let endpoints = cluster.addresses.compactMap { Address(toCall: $0) }
+            let target: any BenchTarget =
+                unary ? UnaryTarget(endpoints, connections: connections, client: client) : FlotillaTarget(client)
+            let results = try await measure(target, servers: servers)
             await client.shutdown()
             try print(results)
         }
@@ -109,6 +119,7 @@ struct BenchVerb: AsyncParsableCommand {
                 bench.usesDataSet = loaded || bench.work.isYCSB || bench.work == .load
                 bench.seed = seed &+ UInt64(results.count) << 32
                 bench.usesHashTags = !untagged
+                bench.ttlInterval = ttlEvery
                 bench.rate = rate
                 bench.serverPIDs = servers
                 if asRound { (bench.warmupSeconds, bench.reportsHistogram) = (0.1, true) }
