@@ -33,10 +33,13 @@ let withinIt = [
 ]
 
 // What Benchmarks/CRuntimeCounts stands before.
-let counted = [
+let countedRuntimeCalls = [
     "allocObject", "getGenericMetadata", "getCanonicalPrespecializedGenericMetadata", "getTupleTypeMetadata2",
     "getTupleTypeMetadata3", "getWitnessTable", "dynamicCast",
-].flatMap { ["-Xlinker", "--wrap=swift_\($0)"] }
+].map { "swift_\($0)" }
+let countedEngineReads = ["get_pinned_cf", "batched_multi_get_cf", "iter_seek_to_first", "iter_seek_to_last"]
+    .map { "rocksdb_\($0)" }
+let counted = (countedRuntimeCalls + countedEngineReads).flatMap { ["-Xlinker", "--wrap=\($0)"] }
 
 var products: [Product] = [
     .library(name: "Engines", targets: ["Engines"]),

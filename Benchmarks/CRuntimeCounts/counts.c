@@ -1,10 +1,11 @@
-// Counts who allocates an object and who looks a type up at run time. The linker puts these functions before the runtime's
+// Counts allocations, run-time type lookups and RocksDB reads by caller. The linker puts these functions before the real ones
 // (`--wrap`), and Tests/Acceptance/runtime_counts.py reads the table while the program runs.
 #define _GNU_SOURCE
 #include "CRuntimeCounts.h"
 
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +13,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum Kind { allocation = 1, lookup = 2 };
+enum Kind { allocation = 1, lookup = 2, engineRead = 3 };
 enum { callersMax = 13, rowsMax = 1 << 16 };
 
 typedef struct {
@@ -106,3 +107,19 @@ COUNTED(swift_getTupleTypeMetadata2, lookup)
 COUNTED(swift_getTupleTypeMetadata3, lookup)
 COUNTED(swift_getWitnessTable, lookup)
 COUNTED(swift_dynamicCast, lookup)
+
+// Weak, because a build without the RocksDB trait does not link the library.
+#pragma weak __real_rocksdb_get_pinned_cf
+#pragma weak __real_rocksdb_iter_seek_to_first
+#pragma weak __real_rocksdb_iter_seek_to_last
+#pragma weak __real_rocksdb_batched_multi_get_cf
+COUNTED(rocksdb_get_pinned_cf, engineRead)
+COUNTED(rocksdb_iter_seek_to_first, engineRead)
+COUNTED(rocksdb_iter_seek_to_last, engineRead)
+
+void __real_rocksdb_batched_multi_get_cf(void *, void *, void *, size_t, void *, void *, void *, void *, bool);
+void __wrap_rocksdb_batched_multi_get_cf(void *database, void *options, void *family, size_t keyCount, void *keys,
+                                         void *sizes, void *values, void *errors, bool isSorted) {
+    for (size_t key = 0; key < keyCount; key++) count(engineRead, __builtin_frame_address(0));
+    __real_rocksdb_batched_multi_get_cf(database, options, family, keyCount, keys, sizes, values, errors, isSorted);
+}

@@ -19,7 +19,7 @@ import time
 from checks import check
 from harness import ROOT, Cluster, built, require
 
-KINDS = {1: "allocation", 2: "lookup"}
+KINDS = {1: "allocation", 2: "lookup", 3: "read"}
 ROW = struct.Struct("=3Q13Q")
 with open(os.path.join(ROOT, "Package.swift")) as manifest:
     OURS = set(re.findall(r'\.target\(\s*name: "(\w+)"', manifest.read()))
