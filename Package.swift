@@ -442,7 +442,7 @@ if !coreOnly {
             exclude: ["Core"],
             swiftSettings: settings),
         .testTarget(
-            name: "ClientTests", dependencies: ["Bytes", "Client", "Wire", "Keyspace", protobuf],
+            name: "ClientTests", dependencies: ["Bytes", "Client", "FlotillaDataModel", "Wire", "Keyspace", protobuf],
             swiftSettings: tests),
         // Who is let in, and how much is held for whom.
         .target(

@@ -6,9 +6,13 @@ package import Keyspace
 /// Access to Redis collections for Flotilla's own tools. It needs cluster version 3.
 extension FlotillaClient {
     package func execute(_ transaction: Transaction) async throws(ClientError) -> CommandOutcome {
-        let encoded = ByteWriter.bytes(CommandBatch(transaction).encode)
-        let call: KvCall = KvCall(
-            .key(transaction.key), isWrite: !transaction.isRead, end: ClientClock.now + options.deadline)
+        try await execute(CommandBatch(transaction))
+    }
+
+    /// Returns the results of a non-empty prefix of the batch.
+    func execute(_ batch: CommandBatch) async throws(ClientError) -> CommandOutcome {
+        let encoded = ByteWriter.bytes(batch.encode)
+        let call = KvCall(.key(batch.first.key), isWrite: !batch.isRead, end: ClientClock.now + options.deadline)
         guard case .transacted(let outcome) = try await carryOut(call, { .batch(encoded, $0) }) else {
             throw Self.confused
         }

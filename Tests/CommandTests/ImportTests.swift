@@ -82,6 +82,40 @@ import Testing
         #expect(records.allSatisfy { $0.expiry == .until(9) })
     }
 
+    /// A null member makes the fast scanner give up, so `JSONDecoder` reads the second line.
+    @Test(arguments: [
+        #""key":"a","value":"""#, #" "key" : "é😀" ,\#t"value":"\"\\\/\n\r\t\u00e9\u20AC" "#,
+        #""key":"\ufeffa","value":"\#u{feff}b""#, #""key":"a","value":"\ud83d\ude00\b\u0000""#,
+        #""key":"a","value":"\ud83d""#, #""key":"a","value":"\x""#, #""key":"a","value":"\u12""#,
+        #""key":"a","value":"a\#tb""#, #""key":"a","key":"b","value":"c""#, #""key":"a" "value":"b""#,
+        #""key":"a","value":"b","ttl":5,"shard":0,"version":7"#, #""key":"a","value":"b","ttl":05"#,
+        #""key":"a","value":"b","ttl":0"#, #""key":"a","value":"b","ttl":1e2"#, #""key":"a","value":"b","ttl":"5""#,
+        #""key":"a","value":"b","endMs":99999999999999999999"#, #""keyBase64":"YQ==","valueBase64":"/w==""#,
+        #""key":"a","type":"hash","items":[["f","v"], ["g","\n"]]"#, #""key":"a","type":"set","items":[]"#,
+        #""key":"a","type":"set","items":[["x"]],"value":"v""#, #""key":"a","type":"set","items":[["x"],[1]]"#,
+        #""key":"a","value":"b"}{"key":"c""#, #""key":"a","value":"b","encoding":"hex""#,
+    ])
+    func scannerAgreesWithJSONDecoder(members: String) {
+        let (scanned, decoded) = (read(Array("{\(members)}".utf8)), read(Array("{\"none\":null,\(members)}".utf8)))
+        #expect(scanned.records == decoded.records)
+        #expect(scanned.error == decoded.error)
+    }
+
+    @Test func spoolReturnsItsRecordsInOrder() throws {
+        let lines = [
+            #"{"key":"a","value":"\#(String(repeating: "x", count: 100_000))","ttl":5}"#, #"{"key":"b","value":""}"#,
+            #"{"key":"h","type":"hash","items":[["f",""],["g","v"]],"endMs":9}"#,
+            #"{"key":"h","type":"hash+","items":[]}"#,
+        ]
+        let once = read(Array(lines.joined(separator: "\n").utf8)).records
+        #expect(once.count == lines.count)
+        let (records, spool) = (Array(repeatElement(once, count: 7).joined()), try RecordSpool())
+        for record in records { try spool.append(record) }
+        try spool.finish()
+        for record in records { #expect(try spool.next() == record) }
+        #expect(try spool.next() == nil)
+    }
+
     @Test func dumpedCSVHasNoFormulas() {
         var output: [UInt8] = []
         RecordWriter(.dumpCSV(isHex: false), shard: 3)

@@ -31,11 +31,6 @@ private final class StandIn: KeyDestination {
     var puts: Int { state.withLock { $0.puts } }
     func set(_ key: String, _ value: String) { state.withLock { $0.values[bytes(key)] = bytes(value) } }
 
-    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool {
-        throw DestinationError(.refused, "these archives hold no collections")
-    }
-
-    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool { values[key] != nil }
     func shardMap() async throws(DestinationError) -> ShardMap { state.withLock { $0.map } }
     func set(_ map: ShardMap) { state.withLock { $0.map = map } }
 
@@ -43,20 +38,23 @@ private final class StandIn: KeyDestination {
         values.keys.filter { $0.starts(with: prefix) }.min { $0.lexicographicallyPrecedes($1) }
     }
 
-    func put(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) {
-        let failure = state.withLock { state -> DestinationError? in
-            defer { state.puts += 1 }
-            if let failure = state.failures[state.puts] { return failure }
-            state.values[key] = value
-            return nil
+    /// These archives hold only strings without an expiry.
+    func execute(each transactions: [Transaction]) async -> (outcomes: [CommandOutcome?], error: DestinationError?) {
+        state.withLock { state in
+            var outcomes = [CommandOutcome?](repeating: nil, count: transactions.count)
+            for (index, transaction) in transactions.enumerated() {
+                guard case .set(let value, let condition, .endless)? = (transaction.commands[0] as? KeyStep)?.action
+                else { return (outcomes, DestinationError(.refused, "unexpected transaction")) }
+                let writes = condition == .always || state.values[transaction.key] == nil
+                if writes {
+                    defer { state.puts += 1 }
+                    if let failure = state.failures[state.puts] { return (outcomes, failure) }
+                    state.values[transaction.key] = value
+                }
+                outcomes[index] = CommandOutcome([.done(writes)], time: 0)
+            }
+            return (outcomes, nil)
         }
-        if let failure { throw failure }
-    }
-
-    func putIfAbsent(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) -> Bool {
-        guard values[key] == nil else { return false }
-        try await put(key, value, end: end)
-        return true
     }
 }
 

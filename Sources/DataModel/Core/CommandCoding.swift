@@ -125,7 +125,7 @@ extension KeyCondition {
 }
 
 extension KeyLifetime {
-    func encode(to writer: inout ByteWriter) {
+    package func encode(to writer: inout ByteWriter) {
         switch self {
         case .endless: writer.byte(0)
         case .kept: writer.byte(1)
@@ -138,7 +138,7 @@ extension KeyLifetime {
         }
     }
 
-    init(from reader: inout ByteReader) throws(CodingError) {
+    package init(from reader: inout ByteReader) throws(CodingError) {
         switch try reader.byte() {
         case 0: self = .endless
         case 1: self = .kept

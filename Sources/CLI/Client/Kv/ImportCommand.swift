@@ -1,4 +1,5 @@
 import ArgumentParser
+internal import Bytes
 import Client
 import FlotillaCommandSupport
 internal import FlotillaDataModel
@@ -24,6 +25,8 @@ struct ImportCommand: AsyncParsableCommand {
     /// Records are written in windows, one after the other. A window holds each key once.
     private static let windowKeys: Int = 8_192
     private static let windowBytes: Int = 8 << 20
+    /// A larger file is parsed again instead, so that it does not fill /tmp.
+    private static let spoolBytesMax: Int = 1 << 30
 
     @OptionGroup var cluster: ClusterOptions
     @Argument(help: "The file; - reads standard input.", transform: Self.path) var file: String?
@@ -51,12 +54,16 @@ struct ImportCommand: AsyncParsableCommand {
     func run() async throws {
         guard let file else { return try await RedisImport(redis, into: cluster, isDryRun: dryRun).run() }
         let input: ImportFile
-        do throws(ImportError) { input = try ImportFile(file) } catch {
+        var spool: RecordSpool?
+        do throws(ImportError) {
+            input = try ImportFile(file)
+            if !dryRun { spool = input.canBeReadAgain ? try? RecordSpool() : try RecordSpool() }
+        } catch {
             note("flotilla: \(file): \(error.cause)")
             throw Exit.failed
         }
-        let total: Int = try check(input, named: file)
-        let expired: Int = dryRun ? 0 : try await load(input, named: file, total: total)
+        let total: Int = try check(input, named: file, keepingIn: &spool)
+        let expired: Int = dryRun ? 0 : try await load(input, named: file, from: spool, total: total)
         if cluster.format == .json {
             try confirmJSON(["records": total, "imported": dryRun ? 0 : total - expired, "expired": expired])
         } else {
@@ -68,16 +75,25 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    private func check(_ input: ImportFile, named file: String) throws -> Int {
+    /// Returns the number of records.
+    private func check(_ input: ImportFile, named file: String, keepingIn spool: inout RecordSpool?) throws -> Int {
+        // A file that can be read again does not depend on the spool.
+        func keep(_ write: (RecordSpool) throws(ImportError) -> Void) throws(ImportError) {
+            guard let open = spool else { return }
+            guard input.canBeReadAgain else { return try write(open) }
+            if (try? write(open)) == nil || open.bytes > Self.spoolBytesMax { spool = nil }
+        }
         var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
         var count: Int = 0
         let bar: TerminalBar = TerminalBar()
         do throws(ImportError) {
             defer { bar.clear() }
-            while try reader.next() != nil {
+            while let record = try reader.next() {
+                try keep { (spool) throws(ImportError) in try spool.append(record) }
                 count += 1
                 if count % Self.windowKeys == 0 { bar.show(0, of: 0, "checked \(count) records") }
             }
+            try keep { (spool) throws(ImportError) in try spool.finish() }
         } catch {
             note("flotilla: \(file), line \(reader.line): \(error.cause); nothing was written")
             throw Exit.failed
@@ -92,50 +108,51 @@ struct ImportCommand: AsyncParsableCommand {
         return count
     }
 
-    /// Returns the number of expired records.
-    private func load(_ input: ImportFile, named file: String, total: Int) async throws -> Int {
-        var reader: RecordReader = RecordReader(input.lines(), isHex: hex)
-        let client: FlotillaClient = cluster.makeClient()
-        let bar: TerminalBar = TerminalBar()
-        var (count, written, expired): (Int, Int, Int) = (0, 0, 0)
+    /// Reads each window while the previous one is written. Returns the number of expired records.
+    private func load(_ input: ImportFile, named file: String, from spool: RecordSpool?, total: Int) async throws -> Int
+    {
+        var reader = RecordReader(input.lines(), isHex: hex)
+        var (count, written, expired) = (0, 0, 0)
+        func nextWindow() throws(ImportError) -> [[TransferRecord]] {
+            let now = UInt64(Date().timeIntervalSince1970 * 1_000)
+            var (keys, window, bytes) = (KeyTable(), [[TransferRecord]](), 0)
+            while count < total, window.count < Self.windowKeys, bytes < Self.windowBytes {
+                let next = if let spool { try spool.next() } else { try reader.next() }
+                guard let record = next else { throw ImportError("it has become shorter") }
+                (count, bytes) = (count + 1, bytes + (record.collection?.bytes ?? record.value.count))
+                if case .until(let end) = record.expiry, end <= now {
+                    expired += 1
+                    continue
+                }
+                let (position, isNew) = keys.insert(record.key)
+                if isNew { window.append([]) }
+                if record.collection?.isContinuation != true { window[position] = [] }
+                window[position].append(record)
+            }
+            return window
+        }
+        let (client, bar) = (cluster.makeClient(), TerminalBar())
         do {
             defer { bar.clear() }
-            while count < total {
-                let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1_000)
-                var (window, bytes): ([[UInt8]: [TransferRecord]], Int) = ([:], 0)
-                while count < total, window.count < Self.windowKeys, bytes < Self.windowBytes {
-                    guard let record = try reader.next() else { throw ImportError("it has become shorter") }
-                    (count, bytes) = (count + 1, bytes + (record.collection?.bytes ?? record.value.count))
-                    if case .until(let end) = record.expiry, end <= now {
-                        expired += 1
-                    } else if record.collection?.isContinuation == true {
-                        window[record.key, default: []].append(record)
-                    } else {
-                        window[record.key] = [record]
-                    }
+            var next = try nextWindow()
+            while written < total {
+                let (window, end) = (next, count)
+                async let incomplete = client.write(window)
+                next = try nextWindow()
+                for position in try await incomplete {
+                    let name = String(decoding: window[position][0].key, as: UTF8.self).debugDescription
+                    note("flotilla: warning: skipped part of \(name), which expired or was deleted during the import")
                 }
-                try await Self.write(Array(window.values), with: client)
-                written = count
+                written = end
                 bar.show(UInt64(written), of: UInt64(total), "imported \(written) of \(total) records")
             }
         } catch {
             note("flotilla: the import stopped after at least \(written) of \(total) records; it is safe to repeat")
             guard let error = error as? ImportError else { throw error }
-            note("flotilla: \(file) changed during the import: \(error.cause)")
+            note("flotilla: \(file)\(spool == nil ? " changed during the import" : ""): \(error.cause)")
             throw Exit.failed
         }
         await client.shutdown()
         return expired
-    }
-
-    private static func write(_ records: [[TransferRecord]], with client: FlotillaClient) async throws {
-        let incomplete = try await records.failing { parts in
-            for record in parts where try await !record.write(with: client) { return false }
-            return true
-        }
-        for parts in incomplete {
-            let name = String(decoding: parts[0].key, as: UTF8.self).debugDescription
-            note("flotilla: warning: skipped part of \(name), which expired or was deleted during the import")
-        }
     }
 }

@@ -58,43 +58,9 @@ struct LiveCluster: KeyDestination {
         } catch { throw DestinationError(error) }
     }
 
-    func put(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) {
-        do throws(ClientError) {
-            if let end {
-                // What is over by the shard's time isn't restored, and takes nothing away that is there now.
-                let steps = [KeyStep(key, .set(value: value, .until(end))), KeyStep(key, .limit(.kept))]
-                _ = try await client.transact(KvTransaction(steps, isAllOrNothing: true))
-            } else {
-                try await client.put(key, value)
-            }
-        } catch { throw DestinationError(error) }
-    }
-
-    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool {
-        do throws(ClientError) {
-            return try await client.transactOnAnyType(KvTransaction([KeyStep(key, .read)])).answers.first?.header != nil
-        } catch { throw DestinationError(error) }
-    }
-
-    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool {
-        do throws(ClientError) { return try await client.execute(transaction).isCarriedOut } catch {
-            throw DestinationError(error)
-        }
-    }
-
-    /// What has ended by now removes the key.
-    private func set(
-        _ key: [UInt8], _ value: [UInt8], if condition: KeyCondition, _ end: UInt64
-    ) async throws(ClientError) -> Bool {
-        let step = KeyStep(key, .set(value: value, if: condition, .until(end)))
-        return try await client.transact(KvTransaction([step])).answers.first == .done(true)
-    }
-
-    func putIfAbsent(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) -> Bool {
-        do throws(ClientError) {
-            if let end { return try await set(key, value, if: .absent, end) }
-            return try await client.compareAndSet(key, expected: nil, value: value)
-        } catch { throw DestinationError(error) }
+    func execute(each transactions: [Transaction]) async -> (outcomes: [CommandOutcome?], error: DestinationError?) {
+        let (outcomes, error) = await client.execute(each: transactions)
+        return (outcomes, error.map(DestinationError.init))
     }
 }
 

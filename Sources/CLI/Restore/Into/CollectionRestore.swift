@@ -3,13 +3,12 @@ internal import FlotillaDataModel
 internal import FlotillaInspect
 internal import Keyspace
 
-/// Restores one collection into a live cluster, atomically, so that a failed attempt can simply be repeated.
+/// Restores a collection of several pages atomically, so that a failed attempt can simply be repeated.
 ///
-/// A collection with several pages is built under a temporary key in the same slot, and then renamed.
+/// It is built under a temporary key in the same slot, and then renamed.
 struct CollectionRestore: Sendable {
     /// Removes the temporary key of an abandoned attempt. Each page renews it.
     private static let stagingTTL: KeyLifetime = .lasts(600_000)
-    private static let smallBytesMax: Int = 64 << 10
 
     let key: [UInt8]
     let position: ArchiveKeys.Position
@@ -17,32 +16,25 @@ struct CollectionRestore: Sendable {
     let request: IntoRequest
     let destination: any KeyDestination
 
-    /// Only one large collection is restored at a time, which bounds memory.
-    static func isLarge(_ first: CollectionPage) -> Bool {
-        first.next != nil || first.items.joined().reduce(0) { $0 + $1.count + 32 } > smallBytesMax
-    }
-
     /// Returns false if an existing key was kept, or the collection has expired.
     func run() async throws(DestinationError) -> Bool {
-        guard first.next != nil else { return try await commit([KeyStep(key, .delete()), load(first, into: key)]) }
         let staging: [UInt8] = stagingKey()
         try await fill(staging)
-        let isWritten: Bool = try await commit([KeyStep(staging, .rename(to: key, replaces: true))])
+        let isWritten: Bool = try await commit(staging)
         if !isWritten {
             try await require(Transaction([KeyStep(staging, .delete())], guards: [KeyGuard(staging, .present)]))
         }
         return isWritten
     }
 
-    private func commit(_ commands: [any KeyCommand]) async throws(DestinationError) -> Bool {
+    private func commit(_ staging: [UInt8]) async throws(DestinationError) -> Bool {
         // If the expiry has passed, the last step fails, and the key keeps its current value.
-        let expiry: [any KeyCommand] = [
+        let steps = [
+            KeyStep(staging, .rename(to: key, replaces: true)),
             KeyStep(key, .limit(first.expiry.map { .until($0) } ?? .endless)), KeyStep(key, .limit(.kept)),
         ]
         return try await destination.execute(
-            Transaction(
-                commands + expiry, isAllOrNothing: true,
-                guards: request.existing == .keep ? [KeyGuard(key, .absent)] : []))
+            Transaction(steps, isAllOrNothing: true, guards: request.existing == .keep ? [KeyGuard(key, .absent)] : []))
     }
 
     private func fill(_ staging: [UInt8]) async throws(DestinationError) {

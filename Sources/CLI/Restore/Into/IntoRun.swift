@@ -110,8 +110,15 @@ package struct IntoRun {
         return { ContinuousClock.now - start }
     }()
 
+    /// One task writes while the next one's records are read. They share the window.
+    private static let tasksMax: Int = 2
+    /// The memory of a collection's element beyond its bytes.
+    private static let elementOverhead: Int = 64
+
     private enum Event: Sendable {
-        case answered(Int, wasWritten: Bool)
+        case answered([(number: Int, wasWritten: Bool)])
+        /// All records of a task are answered.
+        case taskEnded
         case failed(DestinationError)
         case tick
         case interrupted(signal: Int32)
@@ -230,13 +237,20 @@ package struct IntoRun {
         var patience = Patience(limit: request.patience, at: start)
         var savedAt = start
         var isRead = false
+        // Reading pauses for a collection of several pages, which bounds memory.
         var largeCollection: Int?
+        var tasks = 0
         var expired: UInt64 = 0
         let keysBefore = progress.answered.keys
         defer { progress.answered = window.answered }
         var next = events.makeAsyncIterator()
         while true {
-            while !isRead, largeCollection == nil, window.hasRoom, pacer.isOpen(at: clock()) {
+            var (chunk, chunkBytes) = ([RecordRestore](), 0)
+            var mayRead: Bool { !isRead && largeCollection == nil && tasks < Self.tasksMax && window.hasRoom }
+            var isChunkFull: Bool {
+                chunk.count >= PutWindow.countMax / Self.tasksMax || chunkBytes >= PutWindow.bytesMax / Self.tasksMax
+            }
+            while mayRead, !isChunkFull, pacer.isOpen(at: clock()) {
                 let record: ArchiveKeys.Record?
                 do throws(EngineError) { record = try keys.next() } catch {
                     bar.clear()
@@ -248,20 +262,35 @@ package struct IntoRun {
                     break
                 }
                 pacer.take(at: clock())
-                let number = window.begin(record.position, bytes: record.bytes)
-                let key = request.restoredKey(record.position.key)
-                // It is sent anyway, because the shard's clock decides.
+                let overhead = (record.page?.items.joined().count ?? 0) * Self.elementOverhead
+                let number = window.begin(record.position, bytes: record.bytes, overhead: overhead)
                 let hasExpired = record.end.map { Double($0) <= Date().timeIntervalSince1970 * 1_000 } ?? false
                 if hasExpired { expired += 1 }
-                if record.page.map(CollectionRestore.isLarge) == true { largeCollection = number }
-                send(number, key, record, hasExpired: hasExpired, isOver, feed)
+                if let page = record.page, page.next != nil, !request.isDryRun {
+                    let collection = CollectionRestore(
+                        key: request.restoredKey(record.position.key), position: record.position, first: page,
+                        request: request, destination: destination)
+                    (largeCollection, tasks) = (number, tasks + 1)
+                    send(collection, number: number, hasExpired: hasExpired, isOver, feed)
+                } else {
+                    chunk.append(RecordRestore(record, number: number, hasExpired: hasExpired, request))
+                    chunkBytes += record.bytes + overhead
+                }
+            }
+            if !chunk.isEmpty {
+                tasks += 1
+                send(chunk, isOver, feed)
+                if isChunkFull { continue }
             }
             if isRead, window.isEmpty { return expired }
             guard let event = await next.next() else { return expired }
             switch event {
-            case .answered(let number, let wasWritten):
-                window.finish(number, wasWritten: wasWritten)
-                if largeCollection == number { largeCollection = nil }
+            case .taskEnded: tasks -= 1
+            case .answered(let records):
+                for (number, wasWritten) in records {
+                    window.finish(number, wasWritten: wasWritten)
+                    if largeCollection == number { largeCollection = nil }
+                }
                 if patience.answered(at: clock()) { tell("the cluster answers again") }
             case .failed(let error):
                 let advice = error.mayPass ? patience.failed(at: clock()) : .giveUp
@@ -286,36 +315,52 @@ package struct IntoRun {
         }
     }
 
-    /// Puts until it is answered, refused, or nobody wants it any more.
+    /// Repeats the records without a response until all have one, one is refused, or the run has ended.
+    private func send(_ chunk: [RecordRestore], _ isOver: Flag, _ feed: AsyncStream<Event>.Continuation) {
+        Task { [destination, pause = request.pause] in
+            var pending = chunk
+            while !pending.isEmpty, !isOver.isSet {
+                let (outcomes, error) = await destination.execute(each: pending.map(\.transaction))
+                var answered: [(number: Int, wasWritten: Bool)] = []
+                for (var record, outcome) in zip(exchange(&pending, with: []), outcomes) {
+                    if let outcome, let wasWritten = record.finish(with: outcome) {
+                        answered.append((record.number, wasWritten))
+                    } else {
+                        pending.append(record)
+                    }
+                }
+                if !answered.isEmpty { feed.yield(.answered(answered)) }
+                if let error, await !Self.mayRetry(after: error, pause, feed) { return }
+            }
+            feed.yield(.taskEnded)
+        }
+    }
+
     private func send(
-        _ number: Int, _ key: [UInt8], _ record: ArchiveKeys.Record, hasExpired: Bool, _ isOver: Flag,
+        _ collection: CollectionRestore, number: Int, hasExpired: Bool, _ isOver: Flag,
         _ feed: AsyncStream<Event>.Continuation
     ) {
-        let (destination, existing, pause, isDryRun) = (destination, request.existing, request.pause, request.isDryRun)
-        let collection: CollectionRestore? = record.page.map {
-            CollectionRestore(
-                key: key, position: record.position, first: $0, request: request, destination: destination)
-        }
-        Task {
+        Task { [existing = request.existing, pause = request.pause] in
             while !isOver.isSet {
                 do throws(DestinationError) {
-                    var wasWritten = true
-                    switch (existing, collection) {
-                    case _ where isDryRun: wasWritten = try await !destination.contains(key)
-                    case (_, let collection?): wasWritten = try await collection.run() || existing == .overwrite
-                    case (.overwrite, nil): try await destination.put(key, record.value, end: record.end)
-                    case (.keep, nil):
-                        wasWritten = try await destination.putIfAbsent(key, record.value, end: record.end)
-                    }
-                    feed.yield(.answered(number, wasWritten: wasWritten || hasExpired))
-                    return
+                    let wasWritten = try await collection.run() || existing == .overwrite || hasExpired
+                    feed.yield(.answered([(number, wasWritten)]))
+                    break
                 } catch {
-                    feed.yield(.failed(error))
-                    guard error.mayPass else { return }
-                    try? await Task.sleep(for: pause)
+                    guard await Self.mayRetry(after: error, pause, feed) else { return }
                 }
             }
+            feed.yield(.taskEnded)
         }
+    }
+
+    /// Reports an error, and pauses if it may pass.
+    private static func mayRetry(
+        after error: DestinationError, _ pause: Duration, _ feed: AsyncStream<Event>.Continuation
+    ) async -> Bool {
+        feed.yield(.failed(error))
+        if error.mayPass { try? await Task.sleep(for: pause) }
+        return error.mayPass
     }
 
     /// Says something where the bar may be.

@@ -6,13 +6,17 @@ package protocol KeyDestination: Sendable {
     func shardMap() async throws(DestinationError) -> ShardMap
     /// The first key that begins with a prefix; `nil` if there is none.
     func firstKey(withPrefix prefix: [UInt8]) async throws(DestinationError) -> [UInt8]?
-    /// - Parameter end: when the key ends, in Unix milliseconds; `nil`: it doesn't.
-    func put(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError)
-    /// Returns whether the key was absent, and is there now.
-    func putIfAbsent(_ key: [UInt8], _ value: [UInt8], end: UInt64?) async throws(DestinationError) -> Bool
-    func contains(_ key: [UInt8]) async throws(DestinationError) -> Bool
+    /// Executes independent transactions in any order. Only after an error are there some without an outcome.
+    func execute(each transactions: [Transaction]) async -> (outcomes: [CommandOutcome?], error: DestinationError?)
+}
+
+extension KeyDestination {
     /// Returns whether the transaction committed.
-    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool
+    func execute(_ transaction: Transaction) async throws(DestinationError) -> Bool {
+        let (outcomes, error) = await execute(each: [transaction])
+        if let error { throw error }
+        return outcomes[0]?.isCarriedOut == true
+    }
 }
 
 /// Why a destination didn't do what it was asked to.

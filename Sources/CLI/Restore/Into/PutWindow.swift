@@ -24,16 +24,17 @@ package struct PutWindow {
     private struct Entry {
         var position: ArchiveKeys.Position
         var bytes: Int
+        var overhead: Int
         /// `nil` while it is on its way.
         var wasWritten: Bool?
     }
 
     /// Enough that a cluster is never idle for want of puts, and little memory whatever the values.
-    static let countMax = 256
+    static let countMax = 8_192
     package static let bytesMax = 16 << 20
 
     package private(set) var answered: Answered
-    private var entries: [Entry] = []
+    private var entries: ArraySlice<Entry> = []
     /// The number of the first entry.
     private var first = 0
     private var bytes = 0
@@ -44,26 +45,25 @@ package struct PutWindow {
     package var hasRoom: Bool { entries.count < Self.countMax && bytes < Self.bytesMax }
 
     /// Sends off a record; the number is for its answer.
-    package mutating func begin(_ position: ArchiveKeys.Position, bytes: Int) -> Int {
-        entries.append(Entry(position: position, bytes: bytes))
-        self.bytes += bytes
+    ///
+    /// - Parameter overhead: the memory that it takes beyond its bytes.
+    package mutating func begin(_ position: ArchiveKeys.Position, bytes: Int, overhead: Int = 0) -> Int {
+        entries.append(Entry(position: position, bytes: bytes, overhead: overhead))
+        self.bytes += bytes + overhead
         return first + entries.count - 1
     }
 
     package mutating func finish(_ number: Int, wasWritten: Bool) {
-        let place = number - first
-        guard entries.indices.contains(place) else { return }
-        entries[place].wasWritten = wasWritten
-        var done = 0
-        while done < entries.count, let wasWritten = entries[done].wasWritten {
+        guard (first..<first + entries.count).contains(number) else { return }
+        entries[entries.startIndex + number - first].wasWritten = wasWritten
+        while let entry = entries.first, let wasWritten = entry.wasWritten {
             answered.keys += 1
-            answered.bytes += UInt64(entries[done].bytes)
+            answered.bytes += UInt64(entry.bytes)
             if !wasWritten { answered.kept += 1 }
-            answered.last = entries[done].position
-            bytes -= entries[done].bytes
-            done += 1
+            answered.last = entry.position
+            bytes -= entry.bytes + entry.overhead
+            entries.removeFirst()
+            first += 1
         }
-        entries.removeFirst(done)
-        first += done
     }
 }

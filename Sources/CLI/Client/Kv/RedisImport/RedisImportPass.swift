@@ -21,11 +21,31 @@ final class RedisImportPass {
         fileprivate func perform(on keys: [SourceKey]) async throws -> [SourceKey] {
             switch self {
             case .check: []
-            case .copy(let client): try await keys.failing { try await $0.write(with: client) }
-            case .verify(let client, let tolerance):
-                try await keys.failing {
-                    try await $0.matches(ValueDigest($0.type, $0.items), in: client, tolerance: tolerance)
+            case .copy(let client): try await SourceKey.write(keys, with: client)
+            case .verify(let client, let tolerance): try await Self.differing(keys, in: client, tolerance: tolerance)
+            }
+        }
+
+        private static let comparisonsMax: Int = 512
+
+        private static func differing(_ keys: [SourceKey], in client: FlotillaClient, tolerance: Duration) async throws
+            -> [SourceKey]
+        {
+            try await withThrowingTaskGroup(of: [SourceKey].self) { tasks in
+                let executor = FlotillaClient.executor()
+                for lane in keys.indices.prefix(comparisonsMax) {
+                    tasks.addTask(executorPreference: executor) {
+                        var differing = [SourceKey]()
+                        for index in stride(from: lane, to: keys.count, by: comparisonsMax) {
+                            let (key, digest) = (keys[index], ValueDigest(keys[index].type, keys[index].items))
+                            if try await !key.matches(digest, in: client, tolerance: tolerance) {
+                                differing.append(key)
+                            }
+                        }
+                        return differing
+                    }
                 }
+                return try await tasks.reduce(into: []) { $0 += $1 }
             }
         }
     }
@@ -64,7 +84,9 @@ final class RedisImportPass {
         do {
             let complete = try await reader.readPages(of: key) { page in
                 if case .verify = action { digest.add(page.items) }
-                if case .copy(let client) = action, try await !page.write(with: client, isContinuation: items > 0) {
+                if case .copy(let client) = action,
+                    try await !SourceKey.write([page], with: client, isContinuation: items > 0).isEmpty
+                {
                     throw ImportError.changed
                 }
                 items += page.items.count

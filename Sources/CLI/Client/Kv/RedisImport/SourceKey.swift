@@ -40,13 +40,18 @@ struct SourceKey: Sendable {
         }
     }
 
-    /// Replaces the stored key, or continues it. Returns false if it was deleted between two writes.
-    func write(with client: FlotillaClient, isContinuation: Bool = false) async throws -> Bool {
+    /// Replaces the stored keys, or continues them. Returns those that were deleted between two writes.
+    static func write(_ keys: [SourceKey], with client: FlotillaClient, isContinuation: Bool = false) async throws
+        -> [SourceKey]
+    {
+        try await client.write(keys.map { $0.records(isContinuation: isContinuation) }).map { keys[$0] }
+            .filter { !$0.hasExpired }
+    }
+
+    private func records(isContinuation: Bool) -> [TransferRecord] {
         let lifetime = ttl.map { KeyLifetime.lasts(UInt64(max(1, ($0 / .milliseconds(1)).rounded(.up)))) } ?? .endless
-        if type == .string {
-            return try await TransferRecord(key: storedName, value: items[0][0], expiry: lifetime).write(with: client)
-        }
-        var rest = items[...]
+        if type == .string { return [TransferRecord(key: storedName, value: items[0][0], expiry: lifetime)] }
+        var (rest, records) = (items[...], [TransferRecord]())
         while !rest.isEmpty {
             var bytes = 0
             let fitting = rest.prefix(CollectionPage.transferItems).prefix { item in
@@ -56,11 +61,10 @@ struct SourceKey: Sendable {
             let part = CollectionPart(
                 type, items: Array(rest.prefix(max(1, fitting.count))),
                 isContinuation: isContinuation || rest.startIndex > 0)
-            let record = TransferRecord(key: storedName, collection: part, expiry: lifetime)
-            guard try await record.write(with: client) else { return hasExpired }
+            records.append(TransferRecord(key: storedName, collection: part, expiry: lifetime))
             rest = rest.dropFirst(part.items.count)
         }
-        return true
+        return records
     }
 
     /// Whether the stored key has this type and TTL, and a value with this digest.

@@ -35,8 +35,9 @@ struct CollectionPart: Sendable, Equatable {
     /// Returns `nil` for a string.
     ///
     /// - Parameter value: holds the items as JSON text if `items` is `nil`.
-    init?(label: [UInt8], items: [[Element]]?, value: [UInt8]) throws(ImportError) {
+    init?(label: [UInt8], items: [CollectionPage.Item]?, value: [UInt8]) throws(ImportError) {
         isContinuation = label.last == UInt8(ascii: "+")
+        if label.isEmpty, items == nil { return nil }
         let name: String = String(decoding: label.dropLast(isContinuation ? 1 : 0).prefix(40), as: UTF8.self)
             .lowercased()
         if name.isEmpty || name == "string", items == nil, !isContinuation { return nil }
@@ -44,14 +45,15 @@ struct CollectionPart: Sendable, Equatable {
             throw ImportError(
                 "the type is \(name.debugDescription); give hash, list, set, zset or stream for a collection")
         }
-        guard let items = items ?? (try? JSONDecoder().decode([[Element]].self, from: Data(value))) else {
-            throw Self.malformed
+        func decoded() -> [CollectionPage.Item]? {
+            try? JSONDecoder().decode([[Element]].self, from: Data(value)).map { $0.map(\.bytes) }
         }
+        guard let items = items ?? decoded() else { throw Self.malformed }
         guard isContinuation || !items.isEmpty else {
             throw ImportError("the collection has no items; remove the record")
         }
         self.type = type
-        self.items = items.map { $0.map { $0.bytes } }
+        self.items = items
     }
 
     /// About its size in memory.

@@ -1,44 +1,50 @@
 internal import Glibc
 
-/// A file that can be read twice. A pipe is copied to a temporary file first.
+/// An imported file, or standard input.
 final class ImportFile {
-    private var descriptor: Int32
-    private var start: off_t
+    private static let chunkBytes: Int = 1 << 16
+
+    private let descriptor: Int32
+    /// Negative for a pipe.
+    private let start: off_t
 
     init(_ path: String) throws(ImportError) {
         descriptor = path == "-" ? dup(0) : open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw Self.failure("cannot open the file") }
+        guard descriptor >= 0 else { throw ImportError(failed: "cannot open the file") }
         start = lseek(descriptor, 0, SEEK_CUR)
-        guard start < 0 else { return }
-        guard let copy = tmpfile() else { throw Self.failure("cannot create a temporary file") }
-        defer { fclose(copy) }
-        while case let chunk = try read(), !chunk.isEmpty {
-            guard fwrite(chunk, 1, chunk.count, copy) == chunk.count, fflush(copy) == 0 else {
-                throw Self.failure("cannot copy the input to /tmp")
-            }
-        }
-        close(descriptor)
-        (descriptor, start) = (dup(fileno(copy)), 0)
     }
 
     deinit { close(descriptor) }
 
-    /// Starts from the beginning.
+    var canBeReadAgain: Bool { start >= 0 }
+
+    /// Starts from the beginning, if the file can be read again.
     func lines() -> TextLines {
-        lseek(descriptor, start, SEEK_SET)
-        return TextLines { [self] () throws(ImportError) in try read() }
+        if canBeReadAgain { lseek(descriptor, start, SEEK_SET) }
+        var hasEnded = false
+        return TextLines { [self] () throws(ImportError) in
+            // A terminal reports its end only once.
+            let chunk = hasEnded ? [] : try read()
+            hasEnded = chunk.count < Self.chunkBytes
+            return chunk
+        }
     }
 
+    /// Only the last chunk is short, since the first one decides the text encoding.
     private func read() throws(ImportError) -> [UInt8] {
-        var chunk: [UInt8] = Array(repeating: 0, count: 1 << 16)
-        var count: Int
-        repeat { count = Glibc.read(descriptor, &chunk, chunk.count) } while count < 0 && errno == EINTR
-        guard count >= 0 else { throw Self.failure("cannot read the file") }
-        chunk.removeLast(chunk.count - count)
+        var (chunk, filled) = ([UInt8](repeating: 0, count: Self.chunkBytes), 0)
+        while filled < chunk.count {
+            let count = chunk[filled...].withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            if count == 0 { break }
+            guard count > 0 || errno == EINTR else { throw ImportError(failed: "cannot read the file") }
+            filled += max(0, count)
+        }
+        chunk.removeLast(chunk.count - filled)
         return chunk
     }
+}
 
-    private static func failure(_ action: String) -> ImportError {
-        ImportError("\(action): \(String(cString: strerror(errno)))")
-    }
+extension ImportError {
+    /// Adds the cause from `errno`.
+    init(failed action: String) { self.init("\(action): \(String(cString: strerror(errno)))") }
 }

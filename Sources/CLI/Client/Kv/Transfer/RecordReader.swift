@@ -87,7 +87,8 @@ package struct RecordReader {
         let decoder: JSONDecoder = json ?? JSONDecoder()
         json = decoder
         do {
-            let line: TransferRecord.JSONFields = try decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
+            let line =
+                try JSONLineScanner.fields(of: text) ?? decoder.decode(TransferRecord.JSONFields.self, from: Data(text))
             return try TransferRecord(line.fields, items: line.items)
         } catch {
             throw error as? ImportError ?? ImportError("invalid JSON; write one complete object per line")

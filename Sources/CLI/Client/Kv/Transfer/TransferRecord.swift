@@ -1,19 +1,20 @@
+internal import FlotillaDataModel
 internal import FoundationEssentials
 package import Keyspace
 
 /// One key of an imported file.
 package struct TransferRecord: Sendable, Equatable {
     /// A JSON member or a CSV column.
-    enum Field: String, CaseIterable {
+    enum Field: CaseIterable {
         case key, keyBase64, value, valueBase64, endMs, ttl, remainingMilliseconds, encoding, shard, version, type,
             items
 
         private static let byName: [String: Field] = Dictionary(
-            uniqueKeysWithValues: allCases.map { ($0.rawValue.lowercased(), $0) })
+            uniqueKeysWithValues: allCases.map { ("\($0)".lowercased(), $0) })
 
         /// An unknown field may hold an expiry, so it is not ignored.
         init(name: String) throws(ImportError) {
-            guard let field = Field(rawValue: name) ?? Self.byName[name.lowercased()] else {
+            guard let field = Self.byName[name.lowercased()] else {
                 throw ImportError(
                     "unknown field \(String(name.prefix(40)).debugDescription); remove it, or name it key, value, ttl (seconds) or endMs"
                 )
@@ -32,7 +33,7 @@ package struct TransferRecord: Sendable, Equatable {
         (self.key, self.value, self.collection, self.expiry) = (key, value, collection, expiry)
     }
 
-    init(_ fields: [Field: [UInt8]], items: [[CollectionPart.Element]]? = nil) throws(ImportError) {
+    init(_ fields: [Field: [UInt8]], items: [CollectionPage.Item]? = nil) throws(ImportError) {
         key = try Self.bytes(.key, or: .keyBase64, in: fields)
         guard fields[.items] == nil, items == nil || fields[.value] ?? fields[.valueBase64] == nil else {
             throw ImportError("items replaces value in JSON; in CSV, put the items into the value column")
@@ -88,7 +89,9 @@ extension TransferRecord {
     /// The members of one line of JSON.
     struct JSONFields: Decodable {
         var fields: [Field: [UInt8]] = [:]
-        var items: [[CollectionPart.Element]]?
+        var items: [CollectionPage.Item]?
+
+        init() {}
 
         init(from decoder: any Decoder) throws {
             let object: KeyedDecodingContainer<JSONObject.Key> = try decoder.container(keyedBy: JSONObject.Key.self)
@@ -98,7 +101,7 @@ extension TransferRecord {
                 switch field {
                 case .shard, .version: continue
                 case .items:
-                    items = try? object.decode([[CollectionPart.Element]].self, forKey: name)
+                    items = try? object.decode([[CollectionPart.Element]].self, forKey: name).map { $0.map(\.bytes) }
                     guard items != nil else { throw CollectionPart.malformed }
                     continue
                 case .encoding: throw ImportError("encoding is a CSV column; use keyBase64 and valueBase64 in JSON")
