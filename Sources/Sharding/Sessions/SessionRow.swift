@@ -3,6 +3,8 @@ public import FlotillaDataModel
 public import Keyspace
 public import RaftLog
 
+private func varintBytes(_ number: UInt64) -> Int { (70 - (number | 1).leadingZeroBitCount) / 7 }
+
 /// What a write of a session has answered, for a retry.
 public enum SessionAnswer: Sendable, Equatable {
     case key(KeyReply)
@@ -13,13 +15,6 @@ public enum SessionAnswer: Sendable, Equatable {
     case spilled
 
     var isOfDelete: Bool { if case .key(.deleted) = self { true } else { false } }
-    /// It may take more than `KeyReply.encodedBytesMax`.
-    fileprivate var isLong: Bool {
-        switch self {
-        case .transacted, .spilled: true
-        case .key, .forgotten: false
-        }
-    }
 
     /// What is kept of it where a row has room for so many bytes. That it was executed always finds room.
     fileprivate func remembered(in room: Int) -> SessionAnswer {
@@ -31,11 +26,17 @@ public enum SessionAnswer: Sendable, Equatable {
         return outcome.isCarriedOut ? .forgotten : .transacted(CommandOutcome([], time: 0, isCarriedOut: false))
     }
 
+    fileprivate var isSpilled: Bool { if case .spilled = self { true } else { false } }
+
     fileprivate var encodedBytes: Int {
-        guard case .transacted(let outcome) = self else { return self == .spilled ? 1 : ByteWriter.bytes(encode).count }
-        var writer = ByteWriter(reserving: outcome.payloadBytes)
-        encode(to: &writer)
-        return writer.bytes.count
+        switch self {
+        case .key(.appended(let length)): return 1 + varintBytes(UInt64(length))
+        case .key, .forgotten, .spilled: return 1
+        case .transacted(let outcome):
+            var writer = ByteWriter(reserving: outcome.payloadBytes)
+            encode(to: &writer)
+            return writer.bytes.count
+        }
     }
 
     fileprivate func encode(to writer: inout ByteWriter) {
@@ -73,9 +74,10 @@ public struct SessionRow: Sendable, Equatable {
     public internal(set) var lowest: UInt64
     /// Ordered by sequence.
     public private(set) var answers: [(sequence: UInt64, reply: SessionAnswer)]
-    /// The encoded size of all results. It is tracked only while some may be those of transactions.
-    private var resultBytes: Int?
-    private var hasLongAnswers: Bool { resultBytes != nil }
+    /// The encoded size of `answers`, with their sequence numbers. A write's cost must not grow with their count.
+    private var answerBytes: Int = 0
+    /// The sequence numbers whose results have rows of their own.
+    private(set) var spilled: [UInt64] = []
 
     package init(end: Milliseconds) {
         self.end = end
@@ -89,17 +91,18 @@ public struct SessionRow: Sendable, Equatable {
     }
 
     package func answer(to sequence: UInt64) -> SessionAnswer? {
-        // The newest are asked for most, and there are few.
-        for answer in answers.reversed() {
-            if answer.sequence == sequence { return answer.reply }
-            if answer.sequence < sequence { return nil }
-        }
-        return nil
+        let index = position(of: sequence)
+        return index < answers.count && answers[index].sequence == sequence ? answers[index].reply : nil
     }
 
-    /// The sequence numbers whose results have rows of their own.
-    var spilled: [UInt64] {
-        hasLongAnswers ? answers.compactMap { if case .spilled = $0.reply { $0.sequence } else { nil } } : []
+    /// The index of the first answer with this sequence number or a higher one.
+    private func position(of sequence: UInt64) -> Int {
+        var (low, high) = (0, answers.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if answers[middle].sequence < sequence { low = middle + 1 } else { high = middle }
+        }
+        return low
     }
 
     /// What is to become of a write.
@@ -118,33 +121,33 @@ public struct SessionRow: Sendable, Equatable {
         guard stamp.sequence >= lowest else { return .forgotten }
         let (before, bound) = (lowest, min(stamp.lowestUnanswered, stamp.sequence))
         // Acknowledgements shrink the row, apart from two varints that may grow.
-        if !isShort, encodedBytes > SessionLimits.answerBytesMax * 3 / 4 {
-            var row = self
-            row.forget(below: bound)
+        if encodedBytes > SessionLimits.answerBytesMax * 3 / 4 {
+            let (floor, removed) = (max(lowest, bound), bound > lowest ? position(of: bound) : 0)
+            let bytes = headerBytes(lowest: floor, count: answers.count - removed) + answerBytes(dropping: removed)
             // The lowest always finds room: its answer is what lets the client acknowledge the others.
-            guard row.hasRoom || stamp.sequence == row.lowest else { return .full(row.answers.count) }
+            guard Self.hasRoom(at: bytes) || stamp.sequence == floor else { return .full(answers.count - removed) }
         }
         forget(below: bound)
         return .admitted(hasForgotten: lowest != before)
     }
 
     package mutating func record(_ answer: SessionAnswer, for sequence: UInt64) {
-        var reply = answer
-        if answer.isLong {
-            reply = answer.remembered(in: SessionLimits.answerBytesMax - encodedBytes)
-            resultBytes = resultBytes ?? measureResults(answers.indices)
-        }
-        resultBytes? += reply.encodedBytes
-        let position = answers.lastIndex { $0.sequence < sequence }.map { $0 + 1 } ?? 0
-        answers.insert((sequence, reply), at: position)
+        insert(answer.remembered(in: SessionLimits.answerBytesMax - encodedBytes), sequence, at: position(of: sequence))
+    }
+
+    private mutating func insert(_ reply: SessionAnswer, _ sequence: UInt64, at index: Int) {
+        if index < answers.count { answerBytes -= gapBytes(at: index) }
+        answers.insert((sequence, reply), at: index)
+        answerBytes += gapBytes(at: index) + reply.encodedBytes
+        if index + 1 < answers.count { answerBytes += gapBytes(at: index + 1) }
+        if reply.isSpilled { spilled.insert(sequence, at: spilled.lastIndex { $0 < sequence }.map { $0 + 1 } ?? 0) }
     }
 
     /// Whether one more answer finds room, however long it is: the row is written anew with each batch that touches it.
-    package var hasRoom: Bool { isShort || encodedBytes + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax }
+    package var hasRoom: Bool { Self.hasRoom(at: encodedBytes) }
 
-    /// Most rows are so short that they needn't be measured.
-    private var isShort: Bool {
-        !hasLongAnswers && answers.count < SessionLimits.answerBytesMax / KeyReply.encodedBytesMax
+    private static func hasRoom(at bytes: Int) -> Bool {
+        bytes + KeyReply.encodedBytesMax <= SessionLimits.answerBytesMax
     }
 
     package mutating func forget(below lowestUnanswered: UInt64) {
@@ -155,25 +158,34 @@ public struct SessionRow: Sendable, Equatable {
 
     /// Without a bound, it removes all.
     mutating func removeAnswers(below bound: UInt64? = nil) {
-        let count = bound.flatMap { bound in answers.firstIndex { $0.sequence >= bound } } ?? answers.count
-        resultBytes = count == answers.count ? nil : resultBytes.map { $0 - measureResults(0..<count) }
-        if count > 0 { answers.removeFirst(count) }
+        let count = bound.map(position) ?? answers.count
+        guard count > 0 else { return }
+        answerBytes = answerBytes(dropping: count)
+        if let last = spilled.lastIndex(where: { $0 <= answers[count - 1].sequence }) { spilled.removeFirst(last + 1) }
+        answers.removeFirst(count)
     }
 
-    private func measureResults(_ range: Range<Int>) -> Int { range.reduce(0) { $0 + answers[$1].reply.encodedBytes } }
+    /// The value of `answerBytes` without the first answers.
+    private func answerBytes(dropping count: Int) -> Int {
+        guard count < answers.count else { return 0 }
+        let dropped = (0..<count).reduce(0) { $0 + gapBytes(at: $1) + answers[$1].reply.encodedBytes }
+        return answerBytes - dropped - gapBytes(at: count) + varintBytes(answers[count].sequence)
+    }
+
+    /// A sequence number is stored as its distance from the previous one.
+    private func gapBytes(at index: Int) -> Int {
+        varintBytes(answers[index].sequence &- (index == 0 ? 0 : answers[index - 1].sequence))
+    }
+
+    private func headerBytes(lowest: UInt64, count: Int) -> Int {
+        1 + varintBytes(end) + varintBytes(lowest) + varintBytes(UInt64(count))
+    }
 
     /// Equal to `encoded.count`.
-    package var encodedBytes: Int {
-        func length(_ varint: UInt64) -> Int { (70 - (varint | 1).leadingZeroBitCount) / 7 }
-        var bytes = 1 + length(end) + length(lowest) + length(UInt64(answers.count))
-        for index in answers.indices {
-            bytes += length(answers[index].sequence - (index == 0 ? 0 : answers[index - 1].sequence))
-        }
-        return bytes + (resultBytes ?? measureResults(answers.indices))
-    }
+    package var encodedBytes: Int { headerBytes(lowest: lowest, count: answers.count) + answerBytes }
 
     package var encoded: [UInt8] {
-        var writer = ByteWriter(reserving: 24 + answers.count * 4 + (resultBytes ?? 0))
+        var writer = ByteWriter(reserving: encodedBytes)
         encode(to: &writer)
         return writer.bytes
     }
@@ -202,9 +214,8 @@ public struct SessionRow: Sendable, Equatable {
         var sequence: UInt64 = 0
         for _ in 0..<(try reader.count()) {
             sequence &+= try reader.varint()
-            answers.append((sequence, try SessionAnswer(from: &reader)))
+            insert(try SessionAnswer(from: &reader), sequence, at: answers.count)
         }
-        if answers.contains(where: { $0.reply.isLong }) { resultBytes = measureResults(answers.indices) }
         try reader.finish()
     }
 }
