@@ -28,8 +28,7 @@ public struct EngineTuning: Sendable, Equatable {
         overrides = try EngineOption.parse(options, for: engine)
         let writeBufferMax = engine.descriptor?.writeBufferBytesMax ?? writeBufferBytes
         writeBufferBytes = overrides[.writeBuffer].map { $0 << 20 } ?? min(cacheBytes / 4, writeBufferMax)
-        // A larger row cache takes too long to clear.
-        rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? min(cacheBytes / 4, 128 << 20)
+        rowCacheBytes = overrides[.rowCache].map { $0 << 20 } ?? cacheBytes / 4
         // Buffers that are being flushed and the row cache's hash table count too. An eighth is left for table readers,
         // compaction buffers, connections and the allocator's fragmentation.
         let reserved: Int = memtableBytesMax + rowCacheBytes * 9 / 8

@@ -1,19 +1,25 @@
 internal import FlotillaCChecksum
 
-/// Rows that were read lately, for readers of any age: each gets exactly what its own snapshot would show, or nothing
-/// (decision 0042). Pure.
+/// Recently read rows, for readers of any age. Each gets exactly the row that its own snapshot has, or nothing. Pure.
 ///
-/// Writes are numbered, one at a time. A key belongs to a set of a few rows, which knows the last write that has begun to change
-/// any key of it. A reader brings the last write that had ended when it began. If the set's is no later, the key has had one
-/// value from then until now: the reader may take it from here, or leave it here.
+/// Writes are numbered, and run one at a time. A key belongs to a set of a few rows, which records the last write that
+/// has begun to change one of its keys. A reader passes the last write that had ended when it began. If the set's write
+/// is no later, the key has had one value since then, so the reader may use or store the row.
+///
+/// Every operation takes constant time: the table doubles by splitting one set per stored row, and clearing only starts a
+/// new generation.
 package struct RowCache: Sendable {
-    /// Of key and value. What is longer costs more to send than to find.
-    package static let rowBytesMax = 2 << 10
-    private static let ways = 16
-    /// What two arrays take beside their bytes.
-    private static let rowOverhead = 80
+    /// Of key and value. A longer row costs more to send than to find.
+    package static let rowBytesMax: Int = 2 << 10
+    private static let ways: Int = 16
+    /// The average number of rows per set at which the table starts to double.
+    private static let loadMax: Int = 6
+    /// The memory of two arrays besides their bytes.
+    private static let rowOverhead: Int = 80
+    /// Readers wait while the cache goes through a batch, so a longer one invalidates all rows instead.
+    private static let operationsMax: Int = 32_768
 
-    fileprivate struct Row: Sendable {
+    private struct Row: Sendable {
         var family: FamilyID
         var key: [UInt8]
         var value: [UInt8]?
@@ -21,52 +27,49 @@ package struct RowCache: Sendable {
         var bytes: Int { key.count + (value?.count ?? 0) + RowCache.rowOverhead }
     }
 
-    fileprivate struct RowSet: Sendable {
+    private struct RowSet: Sendable {
         var changedBy: UInt64 = 0
-        /// Part of each row's hash, so that other rows needn't be looked at; 0: there is none.
-        var tags = SIMD16<UInt16>.zero
-    }
-
-    /// The cache's memory. Building or freeing it takes milliseconds, so its owner does both without holding a lock.
-    package struct Table: Sendable {
-        fileprivate var sets: [RowSet] = []
-        fileprivate var rows: [Row?] = []
-
-        fileprivate init() {}
-
-        package init(bytesMax: Int) {
-            sets = Array(repeating: RowSet(), count: max(1, bytesMax / 200 / RowCache.ways))
-            rows = Array(repeating: nil, count: sets.count * RowCache.ways)
-        }
+        /// The rows are valid only in the current generation.
+        var generation: UInt64 = 0
+        /// A part of each row's hash, or 0 for a free slot. No tag occurs twice.
+        var tags: SIMD16<UInt16> = .zero
     }
 
     private let bytesMax: Int
     private let seed: UInt64
-    /// Empty until a reader installs a table, so that writes cost nothing on a replica without reads.
+    /// The initial size, doubled a whole number of times.
+    private let setsMax: Int
+    /// Empty until the first `keep`, so that writes cost nothing on a replica without reads.
     private var sets: [RowSet] = []
     private var rows: [Row?] = []
-    /// Goes round, and takes rows out where room is needed.
-    private var hand = 0
+    /// The number of sets before the current doubling.
+    private var base: Int
+    private var rowCount: Int = 0
+    /// The slot of the last eviction.
+    private var hand: Int = 0
+    private var generation: UInt64 = 0
     private var begun: UInt64 = 0
-    /// The table has not seen the writes up to this one, so it counts as having changed every set.
-    private var installedAt: UInt64 = 0
-    /// The last write that has ended: what a reader brings. It asks before it takes its snapshot.
+    /// The sets have not seen the writes up to this one, so it counts as having changed all of them.
+    private var clearedAt: UInt64 = 0
+    /// The last write that has ended. A reader must get it before it takes its snapshot.
     package private(set) var written: UInt64 = 0
-    package private(set) var bytes = 0
+    package private(set) var bytes: Int = 0
 
-    /// - Parameter bytesMax: of rows; the table takes an eighth as much again.
+    /// - Parameter bytesMax: of rows. The table takes up to an eighth as much again.
     package init(bytesMax: Int, seed: UInt64) {
-        self.bytesMax = bytesMax
-        self.seed = seed
+        (self.bytesMax, self.seed) = (bytesMax, seed)
+        let wanted = max(1, bytesMax / 200 / Self.ways)
+        let doublings = max(0, Int.bitWidth - wanted.leadingZeroBitCount - 5)
+        base = wanted >> doublings
+        setsMax = base << doublings
     }
 
     private func place(_ family: FamilyID, _ key: UnsafeRawBufferPointer) -> (set: Int, tag: UInt16) {
         let hash = flotilla_hash128(key.baseAddress, key.count, seed &+ family.rawValue)
-        let set = hash.low.multipliedFullWidth(by: UInt64(sets.count)).high
-        return (Int(set), max(1, UInt16(truncatingIfNeeded: hash.high)))
+        let set = Int(hash.low % UInt64(2 * base))
+        return (set < sets.count ? set : set - base, max(1, UInt16(truncatingIfNeeded: hash.high)))
     }
 
-    /// A set has a tag once.
     private func slot(_ set: Int, _ tag: UInt16) -> Int? {
         let tags = sets[set].tags
         return withUnsafeBytes(of: tags) { $0.assumingMemoryBound(to: UInt16.self).firstIndex(of: tag) }
@@ -75,29 +78,59 @@ package struct RowCache: Sendable {
 
     // MARK: - Readers
 
-    /// `nil`: it isn't known. `.some(nil)`: the key is absent.
+    /// Returns `nil` for a miss, and `.some(nil)` if the key is absent.
     package func find(_ family: FamilyID, _ key: [UInt8], asOf write: UInt64) -> [UInt8]?? {
-        guard !sets.isEmpty, installedAt <= write else { return nil }
+        guard !sets.isEmpty, clearedAt <= write else { return nil }
         let (set, tag) = key.withUnsafeBytes { place(family, $0) }
-        guard sets[set].changedBy <= write, let slot = slot(set, tag), let row = rows[slot], row.family == family,
-            row.key == key
+        guard sets[set].changedBy <= write, sets[set].generation == generation, let slot = slot(set, tag),
+            let row = rows[slot], row.family == family, row.key == key
         else { return nil }
         return .some(row.value)
     }
 
-    /// Offers what a snapshot has shown.
+    /// Offers a row that a snapshot has returned.
     package mutating func keep(_ family: FamilyID, _ key: [UInt8], _ value: [UInt8]?, asOf write: UInt64) {
         let row = Row(family: family, key: key, value: value)
         guard row.bytes <= min(bytesMax, Self.rowBytesMax + Self.rowOverhead) else { return }
-        guard !sets.isEmpty, installedAt <= write else { return }
+        if sets.isEmpty { createTable() }
+        guard clearedAt <= write else { return }
+        if sets.count < setsMax, sets.count > base || rowCount > Self.loadMax * base { splitNextSet() }
         let (set, tag) = key.withUnsafeBytes { place(family, $0) }
         guard sets[set].changedBy <= write else { return }
+        if sets[set].generation != generation {
+            for slot in set * Self.ways..<(set + 1) * Self.ways { remove(slot) }
+            sets[set].generation = generation
+        }
         while bytes + row.bytes > bytesMax { remove(advanceHand()) }
         let slot = slot(set, tag) ?? slot(set, 0) ?? set * Self.ways + advanceHand() % Self.ways
         remove(slot)
-        rows[slot] = row
-        sets[set].tags[slot % Self.ways] = tag
-        bytes += row.bytes
+        store(row, tag, at: slot)
+    }
+
+    /// The reserved memory is not resident until sets use it.
+    private mutating func createTable() {
+        sets.reserveCapacity(setsMax)
+        rows.reserveCapacity(setsMax * Self.ways)
+        for _ in 0..<base { appendSet(RowSet()) }
+        removeAll()
+    }
+
+    private mutating func appendSet(_ set: RowSet) {
+        sets.append(set)
+        rows.append(contentsOf: repeatElement(nil, count: Self.ways))
+    }
+
+    private mutating func splitNextSet() {
+        let (old, new) = (sets.count - base, sets.count)
+        appendSet(RowSet(changedBy: sets[old].changedBy, generation: sets[old].generation))
+        for way in 0..<Self.ways {
+            guard let row = rows[old * Self.ways + way],
+                case (new, let tag) = row.key.withUnsafeBytes({ place(row.family, $0) })
+            else { continue }
+            remove(old * Self.ways + way)
+            store(row, tag, at: new * Self.ways + way)
+        }
+        if sets.count == 2 * base { base = sets.count }
     }
 
     private mutating func advanceHand() -> Int {
@@ -105,50 +138,39 @@ package struct RowCache: Sendable {
         return hand
     }
 
+    private mutating func store(_ row: Row, _ tag: UInt16, at slot: Int) {
+        rows[slot] = row
+        sets[slot / Self.ways].tags[slot % Self.ways] = tag
+        (bytes, rowCount) = (bytes + row.bytes, rowCount + 1)
+    }
+
     private mutating func remove(_ slot: Int) {
-        bytes -= rows[slot]?.bytes ?? 0
-        rows[slot] = nil
+        guard let row = rows[slot].take() else { return }
         sets[slot / Self.ways].tags[slot % Self.ways] = 0
-    }
-
-    package var hasTable: Bool { !sets.isEmpty }
-
-    /// Exchanges the cache's table with a new one. The cache keeps no rows without a table.
-    package mutating func install(_ table: inout Table) {
-        swap(&sets, &table.sets)
-        swap(&rows, &table.rows)
-        (installedAt, bytes) = (begun, 0)
-    }
-
-    package mutating func removeTable() -> Table {
-        var table = Table()
-        install(&table)
-        return table
+        (bytes, rowCount) = (bytes - row.bytes, rowCount - 1)
     }
 
     // MARK: - The writer
 
-    /// Before the engine is given the batch.
+    /// Invalidates all rows. Their memory is freed as new rows replace them.
+    package mutating func removeAll() { (generation, clearedAt) = (generation + 1, begun) }
+
+    /// Call it before the engine gets the batch.
     ///
-    /// - Parameter unread: a family of which nothing is ever kept.
-    /// - Returns: the table, if the batch invalidates all of it.
-    package mutating func beginWrite(_ batch: WriteBatch, but unread: FamilyID) -> Table? {
+    /// - Parameter unread: a family whose rows are never kept.
+    package mutating func beginWrite(_ batch: WriteBatch, but unread: FamilyID) {
         begun += 1
-        guard !sets.isEmpty else { return nil }
-        var removed: Table?
+        guard !sets.isEmpty else { return }
+        guard batch.count <= Self.operationsMax else { return removeAll() }
         batch.forEachOperation { (operation, key, _) throws(Never) in
-            guard operation.family != unread, !sets.isEmpty else { return }
-            guard operation.kind == .put || operation.kind == .delete else {
-                removed = removeTable()
-                return
-            }
+            guard operation.family != unread else { return }
+            guard operation.isPointwise else { return removeAll() }
             let (set, tag) = place(operation.family, key)
             sets[set].changedBy = begun
             if let slot = slot(set, tag) { remove(slot) }
         }
-        return removed
     }
 
-    /// The engine has returned, with or without an error.
+    /// Call it when the engine has returned, with or without an error.
     package mutating func endWrite() { written = begun }
 }

@@ -10,10 +10,10 @@ import Testing
     private func run(_ seed: UInt64, _ plant: Plant? = nil) -> (right: Int, wrong: Int) {
         var random = SplitMix64(seed: seed)
         func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
-        let bytesMax = [500, 4_000, 100_000][Int(seed % 3)]
+        let bytesMax = [500, 4_000, 100_000, 1 << 20][Int(seed % 4)]
         var cache = RowCache(bytesMax: bytesMax, seed: seed)
         // Row n is key n / 2 of family n % 2.
-        var engine = [[UInt8]?](repeating: nil, count: 24)
+        var engine = [[UInt8]?](repeating: nil, count: seed % 4 == 3 ? 500 : 24)
         var (next, phase) = (engine, 0)
         var readers: [(asOf: UInt64, snapshot: [[UInt8]?]?)] = Array(repeating: (0, nil), count: 3)
         var found = (right: 0, wrong: 0)
@@ -27,19 +27,16 @@ import Testing
                     next[row] = draw(3) == 0 ? nil : Array("\(step)".utf8)
                     if let value = next[row] {
                         batch.put(family, key: key, value: value)
-                    } else if draw(5) == 0 {
+                    } else if draw(engine.count / 4) == 0 {
                         batch.deleteRange(family, from: key, to: key + [0])
                     } else {
                         batch.delete(family, key: key)
                     }
-                    _ = cache.beginWrite(batch, but: FamilyID(9))
+                    cache.beginWrite(batch, but: FamilyID(9))
                 }
                 if phase == 1 { engine = next }
                 if phase == 2 || plant == .endsBeforeWriting { cache.endWrite() }
                 phase = (phase + 1) % 3
-            case 2 where !cache.hasTable:
-                var table = RowCache.Table(bytesMax: bytesMax)
-                cache.install(&table)
             case 1: readers[reader] = (cache.written, nil)
             default:
                 let snapshot = readers[reader].snapshot ?? engine
@@ -62,16 +59,25 @@ import Testing
     }
 
     @Test func aNewTableRefusesReadersFromBeforeAWriteThatItMissed() {
-        var (cache, table) = (RowCache(bytesMax: 4_000, seed: 1), RowCache.Table(bytesMax: 4_000))
+        var cache = RowCache(bytesMax: 4_000, seed: 1)
         var batch = WriteBatch()
         batch.put(FamilyID(1), key: [1], value: [2])
-        _ = cache.beginWrite(batch, but: FamilyID(9))
-        cache.install(&table)
+        cache.beginWrite(batch, but: FamilyID(9))
         cache.keep(FamilyID(1), [1], [1], asOf: 0)
         cache.endWrite()
         #expect(cache.find(FamilyID(1), [1], asOf: 1) == nil)
         cache.keep(FamilyID(1), [1], [2], asOf: 1)
         #expect(cache.find(FamilyID(1), [1], asOf: 0) == nil && cache.find(FamilyID(1), [1], asOf: 1) == [2])
+    }
+
+    @Test func rowsSurviveGrowthButNotClearing() {
+        var cache = RowCache(bytesMax: 4 << 20, seed: 1)
+        let keys = (0..<8_000).map { Array("\($0)".utf8) }
+        for key in keys { cache.keep(FamilyID(1), key, key, asOf: 0) }
+        #expect(keys.count { cache.find(FamilyID(1), $0, asOf: 0) == $0 } > 7_950)
+        cache.removeAll()
+        for key in keys.prefix(100) { cache.keep(FamilyID(1), key, [], asOf: 0) }
+        #expect(keys.compactMap { cache.find(FamilyID(1), $0, asOf: 0) } == Array(repeating: [], count: 100))
     }
 
     @Test(arguments: Plant.allCases) func aStaleRowIsFound(plant: Plant) { #expect(run(2, plant).wrong > 0) }
