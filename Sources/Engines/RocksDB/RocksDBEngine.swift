@@ -252,15 +252,12 @@
                 }
                 defer { if hasDeletes { compactor.schedule() } }
                 let log = LogMark.encode(progress.withLock { $0.synced })
-                // Used over and over: it keeps its room.
-                let raw = filled.withLock { filled in
-                    filled.fill(batch, log: log) { families[$0]?.number }
-                    return rocksMade(rocksdb_writebatch_create_from(filled.bytes.chars, filled.bytes.count))
-                }
-                defer { rocksdb_writebatch_destroy(raw) }
+                let options = (durability != .buffered ? synced : buffered).value
                 do throws(EngineError) {
-                    try rocksCall("\(path): write") {
-                        rocksdb_write(database.raw, (durability != .buffered ? synced : buffered).value, raw, $0)
+                    try filled.withLock { (filled) throws(EngineError) in
+                        try filled.with(batch, log: log, in: families) { (raw) throws(EngineError) in
+                            try rocksCall("\(path): write") { rocksdb_write(database.raw, options, raw, $0) }
+                        }
                     }
                 } catch {
                     throw poison(error)

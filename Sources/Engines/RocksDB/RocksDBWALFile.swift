@@ -1,8 +1,16 @@
 #if RocksDB
     /// A summary of one WAL file, for the checks that RocksDB omits. Parsing stops at the first damaged record.
     ///
-    /// `RocksLog` describes the record format, and `RocksDBBatch` the batch format.
+    /// `RocksLog` describes the record format, and RocksDB's `write_batch.cc` the batch format.
     struct RocksDBWALFile {
+        /// The operations that the engine writes. Each has a family's number, and one or two strings with their lengths.
+        private enum Tag {
+            static let logData: UInt8 = 0x03
+            static let deletion: UInt8 = 0x04
+            static let value: UInt8 = 0x05
+            static let rangeDeletion: UInt8 = 0x0e
+        }
+
         private static let blockBytes: Int = 32_768
         private static let recordHeaderBytes: Int = 7
         private static let batchHeaderBytes: Int = 12
@@ -109,12 +117,12 @@
                 let tag: UInt8 = batch[offset]
                 offset += 1
                 switch tag {
-                case RocksDBBatch.Tag.logData: skipString()
-                case RocksDBBatch.Tag.deletion, RocksDBBatch.Tag.value, RocksDBBatch.Tag.rangeDeletion:
+                case Tag.logData: skipString()
+                case Tag.deletion, Tag.value, Tag.rangeDeletion:
                     let family: UInt32 = varint()
-                    if tag == RocksDBBatch.Tag.rangeDeletion { rangeDeletedFamilies.insert(family) }
+                    if tag == Tag.rangeDeletion { rangeDeletedFamilies.insert(family) }
                     skipString()
-                    if tag != RocksDBBatch.Tag.deletion { skipString() }
+                    if tag != Tag.deletion { skipString() }
                 // The engine's only other operation is a put to the default family, in a batch of its own.
                 default: return
                 }
