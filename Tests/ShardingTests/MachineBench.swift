@@ -13,6 +13,8 @@ final class MachineBench<Machine: StateMachine> {
     private var serial: UInt64 = 0
     /// Batches that were too large for one write.
     private(set) var parts = 0
+    /// The point reads of all entries.
+    private(set) var reads = 0
     /// The leader's clock: the stamp of the next entries.
     var now: Milliseconds = 1_000_000
 
@@ -42,8 +44,9 @@ final class MachineBench<Machine: StateMachine> {
             request.entries.append(entry)
             request.commands.append(WriteRequest.Command(entry: entry, token: entry.index))
         }
-        var batch = StorageBatch(view: try engine.snapshot()) { [families] () throws(EngineError) in try families.take()
-        }
+        let view = CountingView(try engine.snapshot())
+        defer { reads += view.reads }
+        var batch = StorageBatch(view: view) { [families] () throws(EngineError) in try families.take() }
         batch.writeOut = { [self] (full) throws(EngineError) in
             try engine.write(full.batch, durability: .synced)
             parts += 1
@@ -59,6 +62,24 @@ final class MachineBench<Machine: StateMachine> {
     func restart() throws {
         engine.crash(keepingUnsynced: 0)
         storage = try GroupStorage.open(layout, machine: make(), in: engine.snapshot()).storage
+    }
+}
+
+private final class CountingView: ReadView {
+    private(set) var reads = 0
+    private let view: any ReadView
+
+    init(_ view: any ReadView) { self.view = view }
+
+    func get(_ family: FamilyID, key: [UInt8]) throws(EngineError) -> [UInt8]? {
+        reads += 1
+        return try view.get(family, key: key)
+    }
+
+    func cursor(
+        _ family: FamilyID, lower: [UInt8], upper: [UInt8]?, reverse: Bool, reading contents: CursorContents
+    ) throws(EngineError) -> any Cursor {
+        try view.cursor(family, lower: lower, upper: upper, reverse: reverse, reading: contents)
     }
 }
 

@@ -59,8 +59,7 @@ extension GroupMachine {
         if let refusal = Self.refusal(ofValue: value) { return .failure(refusal) }
         let (shard, family) = (place.shard, place.family)
         let isNew = try notifications.flags.contains(.newKey) ? !isLive(Array(key), at: place, context) : false
-        // What ends has a row more, which must go with it. Where nothing ends nobody looks what was there.
-        if try mayEnd(shard, family, in: context) ? true : mayHoldCollections(shard, family, in: context) {
+        if try mayReplaceOtherRows(key, at: place, context) {
             let key = Array(key)
             let stored: [UInt8]? = try context.get(family, KeyRows.userKey(key))
             let before = stored.flatMap(KeyRows.end(ofRecord:))
@@ -82,6 +81,15 @@ extension GroupMachine {
         if isNew { notifications.add("new", .newKey, key) }
         notifications.add("set", .string, key)
         return .success(.put)
+    }
+
+    /// A record with a TTL or with elements has further rows, which a put must remove.
+    private mutating func mayReplaceOtherRows(_ key: Borrowed, at place: Place, _ context: ApplyContext)
+        throws(EngineError) -> Bool
+    {
+        let hasCollections = try mayHoldCollections(place.shard, place.family, in: context)
+        if !hasCollections, try !mayEnd(place.shard, place.family, in: context) { return false }
+        return try overwrites.needsRead(UnsafeRawBufferPointer(key), at: place, hasCollections: hasCollections, context)
     }
 
     private func isLive(_ key: [UInt8], at place: Place, _ context: ApplyContext) throws(EngineError) -> Bool {
@@ -128,6 +136,9 @@ extension GroupMachine {
     ) throws(EngineError) {
         try key.withUnsafeBufferPointer { (key) throws(EngineError) in
             try sample(UnsafeRawBufferPointer(key), exists: record != nil, shard, family, at: index, &context)
+            if let record, record.end != nil || record.type != .string {
+                overwrites.insert(UnsafeRawBufferPointer(key), in: shard)
+            }
         }
         guard let record else { return try setRow(shard, family, KeyRows.userKey(key), nil, at: index, in: &context) }
         try putRow(

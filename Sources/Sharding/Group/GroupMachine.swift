@@ -50,6 +50,7 @@ public struct GroupMachine: StateMachine {
     var hasEnds: [ShardID: Bool] = [:]
     /// Caches whether a shard has the row `KeyRows.lastCollection`.
     var hasCollections: [ShardID: Bool] = [:]
+    package var overwrites: OverwriteFilter = OverwriteFilter()
     /// The entry that is applied gives its keys versions.
     private(set) var isVersioned = false
     /// The bounds that the current entry carries.
@@ -81,10 +82,11 @@ public struct GroupMachine: StateMachine {
     }
 
     public mutating func load(in context: inout ApplyContext) throws(EngineError) {
-        let (plant, trims) = (plant, trims)
+        let (plant, trims, capacity) = (plant, trims, overwrites.capacity)
         self = GroupMachine(historyObserver: historyObserver, feed: notifications.feed)
         self.plant = plant
         self.trims = trims
+        overwrites = OverwriteFilter(capacity: capacity)
         version = try ClusterVersion(in: context)
         deletions = try DeletionHistory(in: context)
         expansion = try ExpansionMeter(in: context)
@@ -565,6 +567,7 @@ public struct GroupMachine: StateMachine {
         indexes[shard] = nil
         hasEnds[shard] = nil
         hasCollections[shard] = nil
+        overwrites.forget(shard)
         if shard.index < histories.count { histories[shard.index] = ShardHistory() }
         sessions = sessions.filter { $0.key.shard != shard }
         dirtySessions = dirtySessions.filter { $0.key.shard != shard }

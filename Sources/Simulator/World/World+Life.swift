@@ -136,6 +136,8 @@ extension World {
         } else {
             var machine = GroupMachine(historyObserver: HistorySignal())
             machine.plant = options.plant?.inGroup
+            // Replicas must have equal rows whether or not their filter overflows.
+            if node % 3 == 0 { machine.overwrites = OverwriteFilter(capacity: 4) }
             startExpiry(&machine, on: node)
             startNotifications(&machine)
             shell = try SimulatedReplica(
