@@ -38,18 +38,19 @@ struct KeyScanner {
         return count
     }
 
-    /// Counts a standalone database's keys in at most `pagesMax` pages. A page ends early after 1 MiB of values.
-    func count(pagesMax: Int) async -> (keys: UInt64, isComplete: Bool) {
+    /// Counts a standalone database's keys in the pages that `limit` keys take. A page ends early after 1 MiB of values.
+    func count(upTo limit: Int) async -> (keys: UInt64, hasMore: Bool) {
         var (keys, last) = (UInt64(0), [UInt8]())
         guard let shard = try? await shards().first else { return (0, false) }
-        for _ in 0..<pagesMax {
-            guard let page = try? await page(shard, after: last, limit: Self.pageKeys, prefix: database.prefix) else {
-                break
-            }
+        for _ in stride(from: 0, to: limit, by: Self.pageKeys) {
+            guard
+                let page = try? await page(
+                    shard, after: last, limit: min(limit, Self.pageKeys), prefix: database.prefix)
+            else { break }
             (keys, last) = (keys + UInt64(page.keys.count), page.keys.last ?? last)
-            if !page.more { return (keys, true) }
+            if !page.more { return (keys, false) }
         }
-        return (keys, false)
+        return (keys, keys > 0)
     }
 
     /// Makes one pass over the keys, so keys that are written meanwhile may remain.

@@ -24,6 +24,7 @@ final class RedisService: Sendable {
     /// Of `password`, on a node with TLS.
     let passwordHash: PasswordHash?
     let caches: SharedCaches
+    let databaseSizes: DatabaseSizes = DatabaseSizes()
     let port: Mutex<Int> = Mutex(0)
     let status: @Sendable () async throws -> NodeStatus
 

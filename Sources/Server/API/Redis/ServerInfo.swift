@@ -11,10 +11,6 @@ internal import Synchronization
 
 /// Collects the replies to `INFO`, `ROLE`, `CONFIG GET` and `CLUSTER`.
 struct ServerInfo {
-    /// `INFO` must respond while a group is down.
-    private static let countTimeoutNanoseconds: UInt64 = 1_000_000_000
-    private static let countedPagesMax: Int = 10
-
     let service: RedisService
     private var backend: any RedisBackend { service.backend }
 
@@ -35,7 +31,8 @@ struct ServerInfo {
         if NodeInfo.includes("keyspace", in: sections),
             try service.access.authorizer.rights(of: principal).has(.monitor)
         {
-            info.keys = service.isStandalone ? await databaseSizes() : [(try? await keyCount()) ?? 0]
+            info.keys =
+                service.isStandalone ? await service.databaseSizes.measure(service) : [(try? await keyCount()) ?? 0]
         }
         return info
     }
@@ -90,19 +87,5 @@ struct ServerInfo {
         let own = try await service.status()
         if service.isProxy, let map = backend.map { return try await service.directory.keys(in: map, own: own) }
         return own.shards.filter { [.serving, .gcing].contains($0.state) }.reduce(0) { $0 + $1.keys }
-    }
-
-    /// Large databases are estimated, and an unavailable one counts as empty.
-    private func databaseSizes() async -> [UInt64] {
-        guard let map = backend.map else { return [] }
-        let caller = Caller(.node, origin: .unknown, timeoutNanoseconds: Self.countTimeoutNanoseconds)
-        let counts = await RedisDatabase.standalone.concurrentMap {
-            (number: $0.number, count: await KeyScanner(service, caller, $0).count(pagesMax: Self.countedPagesMax))
-        }.sorted { $0.number < $1.number }
-        let sizes = counts.map(\.count.keys)
-        let partial = Set(counts.filter { !$0.count.isComplete && $0.count.keys > 0 }.map(\.number))
-        guard !partial.isEmpty, let own = try? await service.status() else { return sizes }
-        return RedisDatabase.estimateSizes(
-            counted: sizes, partial: partial, shardKeys: await service.directory.shardKeys(in: map, own: own))
     }
 }
