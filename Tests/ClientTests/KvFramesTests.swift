@@ -126,7 +126,11 @@ import Wire
                 }
             operation = .write(key: random.bytes(), write, random.maybe(stamp))
         }
-        return KvRequest(id: random.number(), config: random.number(), cluster: random.number(), operation)
+        var request = KvRequest(id: random.number(), config: random.number(), cluster: random.number(), operation)
+        if Int.random(in: 0..<8, using: &random) == 0 {
+            request.body = .batch([0] + random.bytes(), random.maybe(stamp))
+        }
+        return request
     }
 
     private func response(_ random: inout Random) -> KvResponse {

@@ -125,11 +125,12 @@ private struct PlainFields {
 }
 
 extension KvRequest {
-    /// Operations on one key. `nil`: something else, or something unusual, which the generated code is to read.
+    /// Operations on one key, and command batches. `nil`: something else, or something unusual, which the generated code is to read.
     fileprivate init?(plain bytes: UnsafeRawBufferPointer) {
         var (id, config, cluster) = (UInt64(0), UInt64(0), UInt64(0))
         var stamp = SessionStamp(token: [], end: 0, sequence: 0, lowestUnanswered: 0)
         var found: (number: UInt64, fields: PlainFields)?
+        var batch: [UInt8]?
         var user: String?
         var allowsFollower: Bool = false
         var reader = ProtobufReader(bytes)
@@ -150,11 +151,24 @@ extension KvRequest {
                 case (10...14, .bytes):
                     guard found == nil, let fields = PlainFields(try reader.blob()) else { return nil }
                     found = (field.number, fields)
+                case (18, .bytes):
+                    let transaction = try reader.blob()
+                    var inner = ProtobufReader(transaction)
+                    guard batch == nil, let part = try inner.next(), part.number == 4, part.type == .bytes,
+                        case let encoded = try inner.blob(), !encoded.isEmpty, inner.position == transaction.count
+                    else { return nil }
+                    batch = Array(encoded)
                 default: return nil
                 }
             }
         } catch {
             return nil
+        }
+        if let batch {
+            guard found == nil else { return nil }
+            self.init(id: id, config: config, cluster: cluster, body: .batch(batch, stamp.token.isEmpty ? nil : stamp))
+            (onBehalfOf, followerRead) = (user, allowsFollower)
+            return
         }
         guard let found else { return nil }
         let (key, fields) = (found.fields.first ?? [], found.fields)
@@ -269,6 +283,9 @@ extension KvResponse {
                 case (15, .bytes):
                     guard result == nil, let page = try Self.page(try reader.blob()) else { return nil }
                     result = page
+                case (18, .bytes):
+                    guard result == nil, let outcome = try KvOutcome.read(try reader.blob()) else { return nil }
+                    result = .transacted(outcome)
                 default: return nil
                 }
             }
@@ -280,7 +297,7 @@ extension KvResponse {
     }
 
     /// Returns `nil` unless every pair has only a key and a value.
-    private static func page(_ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {
+    static func page(_ bytes: UnsafeRawBufferPointer) throws(CodingError) -> Result? {
         var (pairs, more) = ([KvPair](), false)
         var reader = ProtobufReader(bytes)
         while let field = try reader.next() {
@@ -342,7 +359,7 @@ extension KvResponse {
                 }
                 page.field(2, more)
             }
-        case .transacted(let outcome): message.optionalField(18, outcome.wire.encoded)
+        case .transacted(let outcome): message.field(18, expecting: payloadBytes) { outcome.write(to: &$0) }
         case .failed(let error): message.field(16, expecting: error.message.utf8.count + 16) { error.write(to: &$0) }
         case .sessions(let sessions, let more, let logTime):
             message.field(17, expecting: payloadBytes) { page in

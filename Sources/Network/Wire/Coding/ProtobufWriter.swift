@@ -36,6 +36,11 @@ extension ByteWriter {
         blob(value)
     }
 
+    mutating func optionalField(_ number: UInt64, _ value: UInt64) {
+        tag(number, .varint)
+        varint(value)
+    }
+
     mutating func field(_ number: UInt64, _ value: String) {
         guard !value.isEmpty else { return }
         tag(number, .bytes)
